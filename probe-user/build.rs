@@ -10,9 +10,8 @@ use std::{
 };
 
 /// The kinds of files that are shipped: not those of the Debian package, nor a key that somebody has put beside them.
-const DEPLOY_KINDS: [&str; 10] = [
-    "j2", "json", "py", "rules", "service", "sql", "sysusers", "tpl", "yaml", "yml",
-];
+const DEPLOY_KINDS: [&str; 10] =
+    ["j2", "json", "py", "rules", "service", "sql", "sysusers", "tpl", "yaml", "yml"];
 
 const MANUAL_KINDS: [&str; 4] = ["json", "md", "png", "svg"];
 

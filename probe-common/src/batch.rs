@@ -169,8 +169,7 @@ impl Batch {
         for (to, target) in self.due.iter().zip(targets) {
             to.store(target.0, Relaxed);
         }
-        self.targets
-            .store(targets.len().min(MAX_TARGETS) as u32, Relaxed);
+        self.targets.store(targets.len().min(MAX_TARGETS) as u32, Relaxed);
     }
 
     /// Ends the batch and returns how many targets the program has taken.
@@ -265,10 +264,7 @@ mod tests {
         batch.settle(1, 0, 0);
         assert!(batch.is_settled());
         assert_eq!(batch.refuse(1), None, "the interface has it");
-        assert_eq!(
-            outcomes(&batch, &targets),
-            [SendResult::Left(5), SendResult::Untouched]
-        );
+        assert_eq!(outcomes(&batch, &targets), [SendResult::Left(5), SendResult::Untouched]);
     }
 
     /// What the program and the kernel do with one target.

@@ -71,10 +71,7 @@ pub fn udp(ends: [(Address, u16); 2], length: u16, payload: Sum) -> u16 {
 #[inline(always)]
 pub const fn updated(checksum: u16, old: u16, new: u16) -> u16 {
     // Complement before widening, so that the upper 48 bits stay zero.
-    Sum(!checksum as u64)
-        .with(!old as u64)
-        .with(new as u64)
-        .checksum()
+    Sum(!checksum as u64).with(!old as u64).with(new as u64).checksum()
 }
 
 #[cfg(test)]

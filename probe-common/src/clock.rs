@@ -47,11 +47,7 @@ impl Exchange {
         if !is_known(received) || !is_known(sent) || held > rtt as u64 {
             return None;
         }
-        Some(Self {
-            seq,
-            there: received.wrapping_sub(time),
-            delay: rtt - held as u32,
-        })
+        Some(Self { seq, there: received.wrapping_sub(time), delay: rtt - held as u32 })
     }
 
     /// Returns how long the ping took to the host, ns, if both clocks were right. `wall` (ns) added

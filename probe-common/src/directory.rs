@@ -35,11 +35,7 @@ pub type BucketWords = [u64; BUCKET_ENTRIES];
 /// Returns the number of buckets in a part of the directory, see [`DIRECTORY_BOUNDS`].
 #[inline(always)]
 pub const fn buckets(part: usize) -> u32 {
-    let start = if part == 0 {
-        0
-    } else {
-        DIRECTORY_BOUNDS[part - 1]
-    };
+    let start = if part == 0 { 0 } else { DIRECTORY_BOUNDS[part - 1] };
     (DIRECTORY_BOUNDS[part] - start) / LOAD
 }
 
@@ -79,10 +75,7 @@ impl Bucket {
     /// Sets the rows for a key. Returns `None` if the bucket is full.
     pub fn insert(&self, key: DirectoryKey, (row, host): ServiceRows) -> Option<()> {
         let entry = self.entry(key.tag()).or_else(|| self.entry(0))?;
-        entry.store(
-            key.tag() << TAG_SHIFT | (host.0 as u64) << ROW_BITS | row.0 as u64,
-            Relaxed,
-        );
+        entry.store(key.tag() << TAG_SHIFT | (host.0 as u64) << ROW_BITS | row.0 as u64, Relaxed);
         Some(())
     }
 
@@ -94,9 +87,7 @@ impl Bucket {
     }
 
     fn entry(&self, tag: u64) -> Option<&AtomicU64> {
-        self.0
-            .iter()
-            .find(|entry| entry.load(Relaxed) >> TAG_SHIFT == tag)
+        self.0.iter().find(|entry| entry.load(Relaxed) >> TAG_SHIFT == tag)
     }
 }
 

@@ -89,9 +89,8 @@ mod tests {
             .into_iter()
             .flat_map(u32::to_ne_bytes)
             .collect();
-        let expected = [
-            0x45, 4, 0, 92, 0x48, 0x62, 0x40, 0, 64, 17, 0x66, 0x03, 198, 18, 0, 1, 198, 18, 0, 2,
-        ];
+        let expected =
+            [0x45, 4, 0, 92, 0x48, 0x62, 0x40, 0, 64, 17, 0x66, 0x03, 198, 18, 0, 1, 198, 18, 0, 2];
         assert_eq!(bytes, expected);
     }
 

@@ -104,10 +104,8 @@ impl<'a> Echo<'a> {
             _ => 0,
         };
         let (header, payload) = bytes.get(ip_header..)?.split_at_checked(ECHO_HEADER)?;
-        (types.contains(&header[0]) && header[1] == 0).then(|| Self {
-            identifier: u16::from_be_bytes([header[4], header[5]]),
-            payload,
-        })
+        (types.contains(&header[0]) && header[1] == 0)
+            .then(|| Self { identifier: u16::from_be_bytes([header[4], header[5]]), payload })
     }
 }
 

@@ -32,14 +32,8 @@ pub enum Fate {
 
 impl Fate {
     /// Every fate, in the order of [`Fates`].
-    pub const ALL: [Self; 6] = [
-        Self::Ok,
-        Self::Late,
-        Self::Duplicate,
-        Self::Stale,
-        Self::Forged,
-        Self::Malformed,
-    ];
+    pub const ALL: [Self; 6] =
+        [Self::Ok, Self::Late, Self::Duplicate, Self::Stale, Self::Forged, Self::Malformed];
 
     /// Returns the value of the `fate` label.
     pub const fn name(self) -> &'static str {
@@ -87,11 +81,8 @@ pub enum ProbeKind {
 
 impl ProbeKind {
     /// Every kind, by the value of the configuration key `probe` that selects it.
-    pub const WORDS: [(&str, Self); 3] = [
-        ("heartprobe", Self::Heartprobe),
-        ("icmp", Self::Icmp),
-        ("stamp", Self::Stamp),
-    ];
+    pub const WORDS: [(&str, Self); 3] =
+        [("heartprobe", Self::Heartprobe), ("icmp", Self::Icmp), ("stamp", Self::Stamp)];
 }
 
 impl ProbeKind {
@@ -289,10 +280,7 @@ mod tests {
 
     #[test]
     fn hop_addresses_are_in_wire_order() {
-        let hop = Hop {
-            macs: [[1, 2, 3, 4, 5, 6], [7, 8, 9, 10, 11, 12]],
-            ..Hop::default()
-        };
+        let hop = Hop { macs: [[1, 2, 3, 4, 5, 6], [7, 8, 9, 10, 11, 12]], ..Hop::default() };
         let bytes = hop.addresses().map(u32::to_ne_bytes);
         assert_eq!(bytes.as_flattened(), hop.macs.as_flattened());
     }

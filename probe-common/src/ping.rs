@@ -63,25 +63,13 @@ impl<'a> PingFrame<'a> {
             (None, None) => (None, first_v6?),
             _ => return None,
         };
-        Some(Self {
-            row,
-            hop,
-            settings,
-            probe,
-            to,
-            v4,
-            first_port: first_port.get(),
-        })
+        Some(Self { row, hop, settings, probe, to, v4, first_port: first_port.get() })
     }
 
     /// Returns the offset of the IP header.
     #[inline(always)]
     pub const fn ip_offset(&self) -> usize {
-        if self.hop.vlan == 0 {
-            ETHERNET_HEADER
-        } else {
-            TAGGED_HEADER
-        }
+        if self.hop.vlan == 0 { ETHERNET_HEADER } else { TAGGED_HEADER }
     }
 
     /// Returns the offset of the UDP or ICMP header.
@@ -110,16 +98,8 @@ impl<'a> PingFrame<'a> {
     /// Writes the IP header.
     #[inline(always)]
     pub fn write_ip(&self, to: &mut [u8; IPV6_HEADER]) {
-        let (protocol, length) = (
-            self.probe.protocol(self.v4.is_none()),
-            self.probe.datagram(),
-        );
-        let Hop {
-            source,
-            ttl,
-            traffic_class,
-            ..
-        } = *self.hop;
+        let (protocol, length) = (self.probe.protocol(self.v4.is_none()), self.probe.datagram());
+        let Hop { source, ttl, traffic_class, .. } = *self.hop;
         if let Some((source, target)) = self.v4 {
             let header = headers::ipv4(protocol, length, source, target, ttl, traffic_class);
             put(to, 0, header.map(u32::to_ne_bytes));

@@ -39,11 +39,7 @@ impl Fate {
     /// forged if it has the exact length of STAMP, and malformed otherwise.
     #[inline(always)]
     pub const fn of_unproven_stamp(length: usize) -> Self {
-        if length == STAMP {
-            Self::Forged
-        } else {
-            Self::Malformed
-        }
+        if length == STAMP { Self::Forged } else { Self::Malformed }
     }
 }
 
@@ -90,10 +86,7 @@ impl Pong {
         settings: &Settings,
         now: u64,
     ) -> Result<Self, Fate> {
-        Ok(Self {
-            message: packet.pong(row, settings, now)?,
-            probe: ProbeKind::Stamp,
-        })
+        Ok(Self { message: packet.pong(row, settings, now)?, probe: ProbeKind::Stamp })
     }
 
     /// Parses and verifies a datagram that a socket received at `now`. UDP sockets receive both
@@ -189,13 +182,7 @@ impl Pong {
         if message.received == 0 || row.pong().0 != message.seq {
             return None;
         }
-        let Message {
-            seq,
-            time,
-            received,
-            sent,
-            ..
-        } = *message;
+        let Message { seq, time, received, sent, .. } = *message;
         Exchange::new(seq, time, received, sent, rtt)
     }
 }

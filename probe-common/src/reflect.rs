@@ -71,10 +71,7 @@ mod tests {
     #[test]
     fn pong_is_signed_with_the_key_of_its_ping() {
         let reflector = reflector();
-        let ping = Message {
-            key: 1,
-            ..Message::ping(7, 42, 5, 1_000)
-        };
+        let ping = Message { key: 1, ..Message::ping(7, 42, 5, 1_000) };
         for key in reflector.keys {
             let pong = reflector.answer(&ping.encode(&key), 11, 12).unwrap();
             assert!(pong.signed_by(&key));

@@ -31,13 +31,8 @@ pub enum HostRole {
 
 impl HostRole {
     /// Every role except the default, [`HostRole::Well`].
-    pub const FAULTY: [Self; 5] = [
-        Self::Dead,
-        Self::Flapping,
-        Self::Lossy,
-        Self::Late,
-        Self::Outage,
-    ];
+    pub const FAULTY: [Self; 5] =
+        [Self::Dead, Self::Flapping, Self::Lossy, Self::Late, Self::Outage];
 
     /// Returns the role's name in reports.
     pub const fn name(self) -> &'static str {
@@ -109,11 +104,7 @@ impl Simulation {
     pub const fn number(&self, address: Address) -> Option<u32> {
         let (Address([high, low]), Address([first_high, first])) = (address, self.first);
         let number = u64::from_be(low).wrapping_sub(u64::from_be(first));
-        if high == first_high && number < self.hosts as u64 {
-            Some(number as u32)
-        } else {
-            None
-        }
+        if high == first_high && number < self.hosts as u64 { Some(number as u32) } else { None }
     }
 
     /// Returns the address of a host.
@@ -187,9 +178,7 @@ impl Simulation {
 pub fn stride(seed: u64, hosts: u32) -> u32 {
     let hosts = hosts.max(1);
     let first = (draw(seed, u64::MAX) % hosts as u64) as u32;
-    (first..hosts)
-        .find(|&stride| is_coprime(stride, hosts))
-        .unwrap_or(1)
+    (first..hosts).find(|&stride| is_coprime(stride, hosts)).unwrap_or(1)
 }
 
 const fn is_coprime(mut a: u32, mut b: u32) -> bool {

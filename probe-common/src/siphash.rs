@@ -16,10 +16,7 @@ impl Key {
     /// Creates a key from its 16 bytes.
     pub const fn from_bytes(bytes: [u8; 16]) -> Self {
         let both = u128::from_le_bytes(bytes);
-        Self {
-            k0: both as u64,
-            k1: (both >> 64) as u64,
-        }
+        Self { k0: both as u64, k1: (both >> 64) as u64 }
     }
 
     /// Returns a number that tells keys apart, and is never 0. It is cheap enough for each packet,
@@ -40,11 +37,7 @@ impl Key {
 /// Never shows the key itself: logs are read by more people than key files.
 impl core::fmt::Debug for Key {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.write_str(if self.is_zero() {
-            "Key(zero)"
-        } else {
-            "Key(..)"
-        })
+        f.write_str(if self.is_zero() { "Key(zero)" } else { "Key(..)" })
     }
 }
 

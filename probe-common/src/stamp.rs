@@ -139,11 +139,8 @@ impl StampPacket {
 #[inline(always)]
 const fn unix(seconds: u32, fraction: u32, is_ptp: bool) -> u64 {
     let (seconds, fraction) = (seconds as u64, fraction as u64);
-    let (epoch, nanos) = if is_ptp {
-        (TAI_OFFSET, fraction)
-    } else {
-        (EPOCH, (fraction * SECOND) >> 32)
-    };
+    let (epoch, nanos) =
+        if is_ptp { (TAI_OFFSET, fraction) } else { (EPOCH, (fraction * SECOND) >> 32) };
     match seconds.checked_sub(epoch) {
         Some(seconds) => seconds * SECOND + nanos,
         None => 0,
@@ -201,10 +198,7 @@ mod tests {
     fn ptp_and_ntp_times_are_read() {
         assert_eq!(unix(42, 6, true), 5 * SECOND + 6, "PTP counts in TAI");
         assert_eq!(unix(0, 0, true), 0);
-        assert_eq!(
-            unix(EPOCH as u32 + 5, 1 << 31, false),
-            5 * SECOND + SECOND / 2
-        );
+        assert_eq!(unix(EPOCH as u32 + 5, 1 << 31, false), 5 * SECOND + SECOND / 2);
         assert_eq!(unix(5, 6, false), 0, "before 1970");
     }
 }

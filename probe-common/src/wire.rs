@@ -41,16 +41,8 @@ const HEALTH_MAX: u32 = 10_000;
 
 /// Replaces each half of `health` that is out of range by 0xffff, which means unknown.
 pub const fn valid_health(health: u32) -> u32 {
-    let cpu = if health >> 16 > HEALTH_MAX {
-        0xffff_0000
-    } else {
-        0
-    };
-    let memory = if health & 0xffff > HEALTH_MAX {
-        0xffff
-    } else {
-        0
-    };
+    let cpu = if health >> 16 > HEALTH_MAX { 0xffff_0000 } else { 0 };
+    let memory = if health & 0xffff > HEALTH_MAX { 0xffff } else { 0 };
     health | cpu | memory
 }
 
@@ -157,12 +149,7 @@ impl Message {
     /// clock.
     #[inline(always)]
     pub const fn beat(host: u64, service: u64, seq: u32, epoch: u32, time: u64) -> Self {
-        Self {
-            kind: Kind::Beat,
-            received: host,
-            sent: service,
-            ..Self::ping(0, seq, epoch, time)
-        }
+        Self { kind: Kind::Beat, received: host, sent: service, ..Self::ping(0, seq, epoch, time) }
     }
 
     /// Returns the same beat, which asks for an ack if `wanted`.
@@ -222,10 +209,7 @@ impl Message {
     #[must_use]
     #[inline(always)]
     pub const fn ack(&self) -> Self {
-        Self {
-            kind: Kind::Ack,
-            ..*self
-        }
+        Self { kind: Kind::Ack, ..*self }
     }
 
     /// Returns the ack of this beat, with the interval between two beats that the monitor expects,
@@ -233,31 +217,19 @@ impl Message {
     #[must_use]
     #[inline(always)]
     pub const fn ack_expecting(&self, interval: u32, session: u32) -> Self {
-        Self {
-            target: interval,
-            session,
-            ..self.ack()
-        }
+        Self { target: interval, session, ..self.ack() }
     }
 
     /// Returns an ack saying that another shard has this service.
     #[must_use]
     pub const fn ack_elsewhere(&self) -> Self {
-        Self {
-            flags: self.flags | ELSEWHERE,
-            target: 0,
-            ..self.ack()
-        }
+        Self { flags: self.flags | ELSEWHERE, target: 0, ..self.ack() }
     }
 
     /// Returns a refusal of this beat, with `fate` as the reason.
     #[must_use]
     pub const fn refusal(&self, fate: BeatFate) -> Self {
-        Self {
-            kind: Kind::Refusal,
-            target: fate as u32,
-            ..*self
-        }
+        Self { kind: Kind::Refusal, target: fate as u32, ..*self }
     }
 
     /// Returns the message on the wire, signed with `key`.

@@ -101,11 +101,7 @@ impl WitnessRequest {
 /// Returns the report on a request.
 #[must_use]
 pub const fn report(request: &Message, result: WitnessResult) -> Message {
-    Message {
-        kind: Kind::WitnessReport,
-        target: result as u32,
-        ..*request
-    }
+    Message { kind: Kind::WitnessReport, target: result as u32, ..*request }
 }
 
 /// Parses a report into the request number and the result; `None` if it is not a valid report.
@@ -161,11 +157,7 @@ mod tests {
             assert_eq!(read_report(&report), Some((7, result)));
             assert_eq!(WitnessRequest::read(&report), None);
         }
-        let unknown = Message {
-            kind: Kind::WitnessReport,
-            target: 4,
-            ..message
-        };
+        let unknown = Message { kind: Kind::WitnessReport, target: 4, ..message };
         assert_eq!(read_report(&unknown), None);
     }
 

@@ -49,11 +49,7 @@ pub fn acknowledge(
     let hop = HOPS.get(host.hop().0).ok_or(Foreign)?;
     let tag = vlan(frame, datagram, tc)?;
     // Most NICs strip the tag before XDP sees the frame.
-    let stripped = if tc.is_none() && tag.is_none() {
-        hop.vlan
-    } else {
-        0
-    };
+    let stripped = if tc.is_none() && tag.is_none() { hop.vlan } else { 0 };
     if address != datagram.source.0
         || datagram.has_options
         || !is_link_of(hop, datagram, tag.unwrap_or(stripped))

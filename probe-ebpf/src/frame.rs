@@ -43,11 +43,7 @@ pub struct Frame {
 impl From<&XdpContext> for Frame {
     #[inline(always)]
     fn from(ctx: &XdpContext) -> Self {
-        Self {
-            start: ctx.data(),
-            end: ctx.data_end(),
-            bare: None,
-        }
+        Self { start: ctx.data(), end: ctx.data_end(), bare: None }
     }
 }
 
@@ -55,11 +51,7 @@ impl From<&XdpContext> for Frame {
 impl From<&TcContext> for Frame {
     #[inline(always)]
     fn from(ctx: &TcContext) -> Self {
-        let mut frame = Self {
-            start: ctx.data(),
-            end: ctx.data_end(),
-            bare: None,
-        };
+        let mut frame = Self { start: ctx.data(), end: ctx.data_end(), bare: None };
         // The context does not say whether the device has a link-layer header. If it has one, the
         // EtherType equals `skb->protocol`.
         let protocol = u16::from_be(ctx.skb.protocol() as u16);

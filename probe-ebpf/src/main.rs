@@ -9,10 +9,7 @@
     clippy::inline_always,
     reason = "a call costs a frame of the 512-byte stack, and the verifier forgets bounds across it"
 )]
-#![expect(
-    clippy::needless_pass_by_value,
-    reason = "the macros of aya hand the context over so"
-)]
+#![expect(clippy::needless_pass_by_value, reason = "the macros of aya hand the context over so")]
 
 mod ack;
 mod frame;

@@ -130,19 +130,12 @@ pub type Entry = (&'static Row, &'static HostClock, &'static HostCheck);
 #[inline(always)]
 pub fn row(number: u32) -> Option<Entry> {
     let page = ROWS.get_value_ptr_mut(number / PAGE_ROWS, &0)?;
-    #[expect(
-        clippy::cast_ptr_alignment,
-        reason = "the value of a mappable array begins a page"
-    )]
+    #[expect(clippy::cast_ptr_alignment, reason = "the value of a mappable array begins a page")]
     // SAFETY: the value has the size and the alignment of a page, which consists of atomics. Pages
     // are never removed.
     let page = unsafe { &*page.cast::<TablePage>() };
     let index = (number % PAGE_ROWS) as usize;
-    Some((
-        &page.base.rows[index],
-        &page.base.clocks[index],
-        &page.hosts[index],
-    ))
+    Some((&page.base.rows[index], &page.base.clocks[index], &page.hosts[index]))
 }
 
 /// Returns the entry of a service, and the row of its host. The caller must compare the identity
@@ -173,9 +166,7 @@ fn find_in<const PART: usize>(key: DirectoryKey) -> Option<ServiceRows> {
 /// Returns whether the daemon has renewed its [`LEASE`] in time.
 #[inline(always)]
 pub fn is_leased() -> bool {
-    LEASE
-        .get(0)
-        .is_some_and(|&until| until == 0 || now() < until)
+    LEASE.get(0).is_some_and(|&until| until == 0 || now() < until)
 }
 
 /// Returns whether the [`ACK_LEASE`] holds at `now`.
@@ -229,11 +220,7 @@ pub fn limited<F>(fate: F) -> Result<F, Foreign> {
     let limit = LIMIT.get_ptr_mut(0).ok_or(Foreign)?;
     // SAFETY: as in `count`.
     let limit = unsafe { &mut *limit };
-    if limit.allows(now()) {
-        Err(Foreign)
-    } else {
-        Ok(fate)
-    }
+    if limit.allows(now()) { Err(Foreign) } else { Ok(fate) }
 }
 
 /// Returns whether this source may send one more request at `now`.

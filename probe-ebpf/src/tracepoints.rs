@@ -31,9 +31,5 @@ pub fn refused(ctx: &RawTracePointContext) {
 
 #[inline(always)]
 fn errno(error: i32) -> u32 {
-    if error < 0 {
-        error.unsigned_abs()
-    } else {
-        NO_ROOM
-    }
+    if error < 0 { error.unsigned_abs() } else { NO_ROOM }
 }

@@ -43,10 +43,7 @@ impl FromArgMatches for FeatureFlags {
 
 impl Args for FeatureFlags {
     fn augment_args(command: Command) -> Command {
-        all()
-            .0
-            .iter()
-            .fold(command, |command, feature| feature.add_flags(command))
+        all().0.iter().fold(command, |command, feature| feature.add_flags(command))
     }
 
     fn augment_args_for_update(command: Command) -> Command {

@@ -3,10 +3,7 @@
 //!
 //! `cargo xtask fuzz` looks for bytes that break this. The unit tests change the samples that it has found.
 
-#![expect(
-    clippy::missing_panics_doc,
-    reason = "a panic is what the fuzzer looks for"
-)]
+#![expect(clippy::missing_panics_doc, reason = "a panic is what the fuzzer looks for")]
 
 use std::{net::SocketAddr, path::Path};
 
@@ -100,16 +97,8 @@ pub fn mesh(bytes: &[u8]) {
         return;
     };
     let again = mesh_wire::encode(&header, &body, &key);
-    assert_eq!(
-        mesh_wire::decode(&again, &[key; 2]),
-        Ok((header, body.clone(), key))
-    );
-    let route = Route {
-        socket: 0,
-        monitor: ([192, 0, 2, 1], 1).into(),
-        local: None,
-        key,
-    };
+    assert_eq!(mesh_wire::decode(&again, &[key; 2]), Ok((header, body.clone(), key)));
+    let route = Route { socket: 0, monitor: ([192, 0, 2, 1], 1).into(), local: None, key };
     let answer = MeshAgent::new(Some(key)).hear((header, body), route, Moment(1 << 40), |_| true);
     assert!(answer.is_none_or(|answer| answer.len() <= signed.len()));
 }
@@ -118,10 +107,7 @@ pub fn mesh(bytes: &[u8]) {
 pub fn answer(bytes: &[u8]) {
     let row = Row::default();
     row.open();
-    let settings = Settings {
-        rows: 1,
-        ..Settings::default()
-    };
+    let settings = Settings { rows: 1, ..Settings::default() };
     for (_, probe) in ProbeKind::WORDS {
         let _ = Pong::read(bytes, probe, std::slice::from_ref(&row), &settings, 1 << 40);
     }
@@ -152,10 +138,7 @@ fn read_config(bytes: &[u8]) -> Option<config::Config> {
 pub fn agent_config(bytes: &[u8]) {
     let mut problems = Problems::new(Path::new("agent.yml"));
     let config = host::config::parse(bytes, Path::new("/nowhere"), &mut problems);
-    assert!(
-        config.is_some() || problems.len() > 0,
-        "refused without a reason"
-    );
+    assert!(config.is_some() || problems.len() > 0, "refused without a reason");
 }
 
 /// A file of targets, as YAML and as JSON.
@@ -167,10 +150,7 @@ pub fn file_sd(bytes: &[u8]) {
     for file in ["web.yml", "web.json"].map(Path::new) {
         let mut problems = Problems::new(file);
         let listing = source.parse(file, bytes, None, &mut problems);
-        assert!(
-            listing.is_some() || problems.len() > 0,
-            "refused without a reason"
-        );
+        assert!(listing.is_some() || problems.len() > 0, "refused without a reason");
     }
 }
 

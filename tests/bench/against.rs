@@ -32,12 +32,8 @@ const ROUNDS: usize = 5;
 type Written = fn(f64) -> String;
 
 /// What is measured of a build, and how it is written.
-const FIGURES: [(&str, Written); 4] = [
-    ("CPU time a ping", time),
-    ("mean lag", time),
-    ("scrape", time),
-    ("memory", megabytes),
-];
+const FIGURES: [(&str, Written); 4] =
+    [("CPU time a ping", time), ("mean lag", time), ("scrape", time), ("memory", megabytes)];
 
 /// A daemon that is compared with another one.
 struct Candidate<'a> {
@@ -52,16 +48,10 @@ impl Candidate<'_> {
         let config = Fleet::config(1, engine, Duration::from_secs(1), "groups");
         std::fs::write(file.path(), config).expect("room for a file");
         let mut check = (self.program)();
-        check
-            .args(["check-config", "--config.file"])
-            .arg(file.path());
+        check.args(["check-config", "--config.file"]).arg(file.path());
         let has = check.output().is_ok_and(|output| output.status.success());
         if !has {
-            println!(
-                "Left out, because {} does not have it: {}\n",
-                self.name,
-                engine.name()
-            );
+            println!("Left out, because {} does not have it: {}\n", self.name, engine.name());
         }
         has
     }
@@ -78,14 +68,8 @@ impl Candidate<'_> {
 
 /// Compares this build with another one.
 pub fn run(plan: &Plan, other: &Path) {
-    let other = Candidate {
-        name: "other",
-        program: &|| heartprobe_at(other),
-    };
-    let this = Candidate {
-        name: "this",
-        program: &heartprobe,
-    };
+    let other = Candidate { name: "other", program: &|| heartprobe_at(other) };
+    let this = Candidate { name: "this", program: &heartprobe };
     println!("This build beside another one\n");
     compare(plan, [other, this]);
 }

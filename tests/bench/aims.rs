@@ -14,11 +14,7 @@ pub type Aim = (String, String, bool);
 
 /// Returns the aim that a figure does not exceed `limit`.
 pub fn at_most(what: &str, measured: f64, limit: f64, format: fn(f64) -> String) -> Aim {
-    (
-        format!("{what}: at most {}", format(limit)),
-        format(measured),
-        measured <= limit,
-    )
+    (format!("{what}: at most {}", format(limit)), format(measured), measured <= limit)
 }
 
 /// Returns the aim that something never happens.
@@ -51,11 +47,7 @@ fn of_run(run: &Inside, baseline: Baseline) -> Vec<Aim> {
     let late = run.counts.lag.fraction_above(LAG);
     let lag = (
         "lag behind schedule under 2 ms at p99".into(),
-        format!(
-            "{} targets: p99 {}",
-            run.line.targets,
-            bound(run.counts.lag.quantile(0.99))
-        ),
+        format!("{} targets: p99 {}", run.line.targets, bound(run.counts.lag.quantile(0.99))),
         late <= 0.01,
     );
     match (run.line.targets, run.interval.as_secs()) {
@@ -70,11 +62,7 @@ fn of_run(run: &Inside, baseline: Baseline) -> Vec<Aim> {
                 run.counts.changes().to_string(),
                 run.counts.changes() == 0,
             ),
-            (
-                "a million under one core, kernel and all".into(),
-                share,
-                cores < 1.0,
-            ),
+            ("a million under one core, kernel and all".into(), share, cores < 1.0),
             lag,
         ],
         (100_000, 1) => vec![lag],

@@ -48,11 +48,7 @@ pub fn run(plan: &Plan) {
     let net = &fleet.net;
     let mut database = Postgres::start(&net.monitor, "127.0.0.1");
     // `--quick` omits the largest fleets, and here all but one day of outages.
-    let days = if plan.sizes.contains(&crate::fleet::MOST) {
-        30
-    } else {
-        1
-    };
+    let days = if plan.sizes.contains(&crate::fleet::MOST) { 30 } else { 1 };
     measure_answers(net, &database, days);
     measure_outage(net, &mut database);
 }
@@ -65,47 +61,30 @@ fn measure_answers(net: &Net, database: &Postgres<'_>, days: u32) {
         &format!("groups: [{{name: spared, probe: icmp, targets: [10.8.0.1]}}]\n{section}"),
     );
     until(|| {
-        database
-            .read("SELECT state FROM heartprobe.clusters")
-            .is_ok_and(|state| state == "current")
+        database.read("SELECT state FROM heartprobe.clusters").is_ok_and(|state| state == "current")
     });
     database.change(&include_str!("archive.sql").replace(":days", &days.to_string()));
     print_sizes(database, days);
     let mut aims = Vec::new();
-    for (command, limit) in [
-        ("status --all-clusters", 1.0),
-        ("report --all-clusters --by site", 5.0),
-    ] {
+    for (command, limit) in
+        [("status --all-clusters", 1.0), ("report --all-clusters --by site", 5.0)]
+    {
         let took = median((0..5).map(|_| ask(&net.monitor, command)).collect());
-        aims.push((
-            format!("{command} in under {limit} s"),
-            time(took),
-            took < limit,
-        ));
+        aims.push((format!("{command} in under {limit} s"), time(took), took < limit));
     }
     println!("{}", Aims(aims));
 }
 
 fn measure_outage(net: &Net, database: &mut Postgres<'_>) {
-    let (config, mut aims) = (
-        CONFIG.to_owned() + &database.section("real", ""),
-        Vec::new(),
-    );
+    let (config, mut aims) = (CONFIG.to_owned() + &database.section("real", ""), Vec::new());
     let daemon = Daemon::run_measured(heartprobe(), true, folder(), &net.monitor, &config);
-    let count = |state| {
-        daemon
-            .scrape()
-            .sum("heartprobe_targets", &[("state", state)])
-    };
+    let count = |state| daemon.scrape().sum("heartprobe_targets", &[("state", state)]);
     let lag = || daemon.counts().lag;
     // Events that still wait for the disk would count as memory.
     let until_recorded = || {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
         until(|| {
-            daemon
-                .scrape()
-                .count("heartprobe_events_recorded_timestamp_seconds", &[])
-                > Some(now)
+            daemon.scrape().count("heartprobe_events_recorded_timestamp_seconds", &[]) > Some(now)
         });
     };
     let fail = || {
@@ -119,12 +98,7 @@ fn measure_outage(net: &Net, database: &mut Postgres<'_>) {
     };
     let until_rows = |database: &Postgres<'_>, rows: u64| {
         let sql = "SELECT count(*) FROM heartprobe.outages WHERE cluster = 'real' AND group_name = 'lost'";
-        until(|| {
-            database
-                .change(sql)
-                .parse()
-                .is_ok_and(|count: u64| count >= rows)
-        });
+        until(|| database.change(sql).parse().is_ok_and(|count: u64| count >= rows));
         database.change(sql)
     };
     until(|| count("up") == LOST + SPARED);
@@ -160,11 +134,7 @@ fn measure_outage(net: &Net, database: &mut Postgres<'_>) {
     let second = memory();
     aims.push((
         "memory does not grow while the database is away".into(),
-        format!(
-            "{}, after another such outage {}",
-            megabytes(first),
-            megabytes(second)
-        ),
+        format!("{}, after another such outage {}", megabytes(first), megabytes(second)),
         second < 1.1 * first,
     ));
     database.run(&[]);
@@ -192,10 +162,7 @@ fn ask(namespace: &Namespace, command: &str) -> f64 {
         .enter(|| heartprobe().args(command.split(' ')).output())
         .expect("heartprobe runs");
     let took = begin.elapsed().as_secs_f64();
-    assert!(
-        String::from_utf8_lossy(&output.stdout).contains("c199"),
-        "{output:?}"
-    );
+    assert!(String::from_utf8_lossy(&output.stdout).contains("c199"), "{output:?}");
     took
 }
 
@@ -208,12 +175,7 @@ fn print_sizes(database: &Postgres<'_>, days: u32) {
         ]
         .map(|sql| database.change(&sql).parse().unwrap_or(f64::NAN));
         let year = format!("{:.1} GB", bytes / days * 365.0 / 1e9);
-        rows.add_row([
-            name.to_owned(),
-            count.to_string(),
-            format!("{:.0}", bytes / count),
-            year,
-        ]);
+        rows.add_row([name.to_owned(), count.to_string(), format!("{:.0}", bytes / count), year]);
     }
     println!("The archive: 100 clusters with 100 million hosts in all\n\n{rows}\n");
 }

@@ -48,10 +48,7 @@ pub struct BareCost {
 /// Starts a monitor whose XDP program verifies the pongs, and drops them as stale.
 fn receiver(fleet: &Fleet) -> Daemon<'_> {
     let idle = Fleet::config(1, Engine::Socket, Duration::from_mins(1), "groups");
-    Daemon::run(
-        &fleet.net.monitor,
-        &format!("source_port: {PING_PORT}\n{idle}"),
-    )
+    Daemon::run(&fleet.net.monitor, &format!("source_port: {PING_PORT}\n{idle}"))
 }
 
 /// Measures each loop for one `window`. `rate` is the monitor's pings a second.
@@ -77,10 +74,7 @@ pub fn cpu_per_ping(fleet: &Fleet, window: Duration, rate: f64) -> BareCost {
     };
     let mut send = |count: usize| -> usize {
         let ring = TX_RING as usize;
-        (0..count)
-            .step_by(ring)
-            .map(|done| send_batch(ring.min(count - done)))
-            .sum()
+        (0..count).step_by(ring).map(|done| send_batch(ring.min(count - done))).sum()
     };
     let busy = measure(window, || send(TARGETS as usize));
     let tick = SLOT * (TICK_PINGS / rate / SLOT.as_secs_f64()).clamp(1.0, TICK_SLOTS) as u32;
@@ -101,14 +95,10 @@ fn frames(fleet: &Fleet) -> Vec<Vec<u8>> {
         destination: SocketAddr::from((Ipv4Addr::new(10, 0, 0, 0), REFLECTOR_PORT)),
         traffic_class: 0,
         checksum: 0,
-        payload: Message::ping(0, 1, 0, 1)
-            .encode(&Key::default())
-            .to_bytes()
-            .into(),
+        payload: Message::ping(0, 1, 0, 1).encode(&Key::default()).to_bytes().into(),
     };
     let to_host = |host| {
-        ping.destination
-            .set_ip(Ipv4Addr::from_bits(10 << 24 | host).into());
+        ping.destination.set_ip(Ipv4Addr::from_bits(10 << 24 | host).into());
         ping.frame(&Wrapping::default())
     };
     (0..TARGETS).map(to_host).collect()

@@ -9,10 +9,7 @@ pub fn cpu_time(pid: u32) -> Option<f64> {
     let mut clock = 0;
     // SAFETY: the call writes a clock's id to `clock`, which outlives it.
     let error = unsafe { libc::clock_getcpuclockid(pid as libc::pid_t, &raw mut clock) };
-    let mut time = libc::timespec {
-        tv_sec: 0,
-        tv_nsec: 0,
-    };
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: the call writes to `time`, which outlives it; an id that is not a clock makes it fail.
     let failed = unsafe { libc::clock_gettime(clock, &raw mut time) };
     (error == 0 && failed == 0).then_some(time.tv_sec as f64 + time.tv_nsec as f64 * 1e-9)
@@ -48,13 +45,8 @@ impl Baseline {
         let looks: Vec<f64> = looks.collect();
         let (least, most) = looks
             .iter()
-            .fold((f64::MAX, 0.0_f64), |(least, most), &look| {
-                (least.min(look), most.max(look))
-            });
-        Self {
-            cores: looks.iter().sum::<f64>() / f64::from(LOOKS),
-            noise: most - least,
-        }
+            .fold((f64::MAX, 0.0_f64), |(least, most), &look| (least.min(look), most.max(look)));
+        Self { cores: looks.iter().sum::<f64>() / f64::from(LOOKS), noise: most - least }
     }
 
     /// Returns whether figures of the whole machine mean anything.

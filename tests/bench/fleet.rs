@@ -35,13 +35,8 @@ pub enum Engine {
 
 impl Engine {
     /// All of them.
-    pub const ALL: [Self; 5] = [
-        Self::Kernel,
-        Self::AfXdp,
-        Self::Socket,
-        Self::SocketTc,
-        Self::SocketsAlone,
-    ];
+    pub const ALL: [Self; 5] =
+        [Self::Kernel, Self::AfXdp, Self::Socket, Self::SocketTc, Self::SocketsAlone];
 
     /// Returns those that this machine has; where it lacks one, that has been said.
     pub fn of_this_machine() -> impl Iterator<Item = Self> {
@@ -120,10 +115,7 @@ impl Fleet {
         net.plug_with_queues(cores());
         net.fleet.ip("route add local 10.0.0.0/11 dev lo");
         net.monitor.ip("route add 10.0.0.0/11 via 198.18.0.2");
-        Self {
-            reflector: None,
-            net,
-        }
+        Self { reflector: None, net }
     }
 
     /// Returns a daemon that pings this many of the fleet, each once an interval, with this `metrics.detail`.
@@ -155,22 +147,14 @@ fn reflector(net: &Net, mode: &str) -> Process {
     command.args(["reflect", "--xdp", WIRE, "--xdp-mode", mode]);
     let reflector = Process::start(&net.fleet, &mut command);
     let answers = || reflector.stderr().contains("the kernel answers");
-    assert!(
-        eventually(Duration::from_secs(20), answers),
-        "{}",
-        reflector.stderr()
-    );
+    assert!(eventually(Duration::from_secs(20), answers), "{}", reflector.stderr());
     reflector
 }
 
 /// Returns the first address of a fleet. The benchmarking range (RFC 2544) holds no million, so large fleets have private
 /// addresses (RFC 1918). The namespaces have no route out for either.
 const fn first(hosts: u32) -> Ipv4Addr {
-    if hosts <= 1 << 16 {
-        Ipv4Addr::new(198, 19, 0, 0)
-    } else {
-        Ipv4Addr::new(10, 0, 0, 0)
-    }
+    if hosts <= 1 << 16 { Ipv4Addr::new(198, 19, 0, 0) } else { Ipv4Addr::new(10, 0, 0, 0) }
 }
 
 /// Returns the addresses of a fleet of this size.

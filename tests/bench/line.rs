@@ -105,22 +105,10 @@ mod tests {
         assert_eq!(line.rate() as u64, 9);
         assert_eq!((line.cores(baseline(0.1)) * 10.0).round() as u64, 5);
         assert_eq!((line.cores(baseline(0.4)) * 10.0).round() as u64, 2);
-        let too_idle = Line {
-            own: 7.0,
-            ..line.clone()
-        };
+        let too_idle = Line { own: 7.0, ..line.clone() };
         assert_eq!(too_idle.machine_cores(baseline(0.1)), None);
         let shown = table(&[line], baseline(0.1)).to_string();
-        let cells: Vec<_> = shown
-            .lines()
-            .last()
-            .unwrap()
-            .split('|')
-            .map(str::trim)
-            .collect();
-        assert_eq!(
-            cells[2..],
-            ["10", "1 s", "10", "10", "20000", "20", "50000", "50", ""]
-        );
+        let cells: Vec<_> = shown.lines().last().unwrap().split('|').map(str::trim).collect();
+        assert_eq!(cells[2..], ["10", "1 s", "10", "10", "20000", "20", "50000", "50", ""]);
     }
 }

@@ -123,11 +123,7 @@ impl Plan {
             };
             plan.sizes.retain(|&size| size <= most);
         }
-        if plan
-            .sizes
-            .iter()
-            .all(|size| (1..=fleet::MOST).contains(size))
-        {
+        if plan.sizes.iter().all(|size| (1..=fleet::MOST).contains(size)) {
             Ok(plan)
         } else {
             Err(format!("--targets takes 1 to {}", fleet::MOST))

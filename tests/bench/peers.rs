@@ -34,31 +34,15 @@ struct Peer {
 const UNLIMITED: u32 = 1_000_000;
 
 const PEERS: [Peer; 5] = [
-    Peer {
-        program: "fping",
-        sizes: &[1_000, 10_000, 65_000],
-        measure: fping::measure,
-    },
-    Peer {
-        program: "zmap",
-        sizes: &[1_000, 10_000, 100_000, UNLIMITED],
-        measure: zmap::measure,
-    },
+    Peer { program: "fping", sizes: &[1_000, 10_000, 65_000], measure: fping::measure },
+    Peer { program: "zmap", sizes: &[1_000, 10_000, 100_000, UNLIMITED], measure: zmap::measure },
     Peer {
         program: "masscan",
         sizes: &[1_000, 10_000, 100_000, UNLIMITED],
         measure: masscan::measure,
     },
-    Peer {
-        program: smokeping::PROGRAM,
-        sizes: &[10, 100, 1_000],
-        measure: smokeping::measure,
-    },
-    Peer {
-        program: blackbox::PROGRAM,
-        sizes: &[10, 100, 1_000],
-        measure: blackbox::measure,
-    },
+    Peer { program: smokeping::PROGRAM, sizes: &[10, 100, 1_000], measure: smokeping::measure },
+    Peer { program: blackbox::PROGRAM, sizes: &[10, 100, 1_000], measure: blackbox::measure },
 ];
 
 /// How many targets heartprobe is given each second.
@@ -89,10 +73,8 @@ pub fn run(plan: &Plan, baseline: Baseline) -> Vec<Line> {
             progress(peer.program, targets);
             match (peer.measure)(&fleet, targets, plan.window) {
                 Ok(line) => lines.push(line),
-                Err(reason) => missing.push(format!(
-                    "{}, {targets} targets: not measured: {reason}",
-                    peer.program
-                )),
+                Err(reason) => missing
+                    .push(format!("{}, {targets} targets: not measured: {reason}", peer.program)),
             }
         }
     }
@@ -129,10 +111,7 @@ fn own(fleet: &Fleet, plan: &Plan) -> Vec<Line> {
 /// Returns what a program said last, for a reason.
 pub fn last_line(said: &str) -> String {
     let last = said.lines().rfind(|line| !line.trim().is_empty());
-    last.unwrap_or("it says nothing")
-        .chars()
-        .take(200)
-        .collect()
+    last.unwrap_or("it says nothing").chars().take(200).collect()
 }
 
 /// Returns the first word with which it tells its version.
@@ -144,9 +123,5 @@ fn version(program: &str) -> String {
     let said = String::from_utf8_lossy(&said);
     let is_version =
         |word: &&str| word.contains('.') && word.starts_with(|c: char| c.is_ascii_digit());
-    said.split_whitespace()
-        .find(is_version)
-        .unwrap_or_default()
-        .trim_end_matches(',')
-        .into()
+    said.split_whitespace().find(is_version).unwrap_or_default().trim_end_matches(',').into()
 }

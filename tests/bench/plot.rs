@@ -68,10 +68,7 @@ fn chart(
         .caption("Processor time, by hosts that answer a second", text(17))
         .x_label_area_size(44)
         .y_label_area_size(64)
-        .build_cartesian_2d(
-            (RANGE.0..RANGE.1).log_scale(),
-            (CORES.0..CORES.1).log_scale(),
-        )?;
+        .build_cartesian_2d((RANGE.0..RANGE.1).log_scale(), (CORES.0..CORES.1).log_scale())?;
     chart
         .configure_mesh()
         .axis_style(INK)
@@ -126,15 +123,9 @@ mod tests {
             machine: 0.0,
             seconds: 1.0,
         };
-        let lines = [
-            line("heartprobe", 1e6, 0.8),
-            line("heartprobe", 1e3, 0.02),
-            line("peer", 100.0, 0.1),
-        ];
-        let baseline = Baseline {
-            cores: 0.0,
-            noise: 0.0,
-        };
+        let lines =
+            [line("heartprobe", 1e6, 0.8), line("heartprobe", 1e3, 0.02), line("peer", 100.0, 0.1)];
+        let baseline = Baseline { cores: 0.0, noise: 0.0 };
         let [(ours, points), (peer, _)] = &series(&lines, baseline)[..] else {
             panic!("two names");
         };

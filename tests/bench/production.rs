@@ -86,14 +86,7 @@ pub fn run(plan: &Plan) {
             time(bare.paced)
         );
         hosts.with_faults(&fleet.net, |hosts| {
-            measure(
-                &fleet.net,
-                hosts,
-                inventory,
-                bare,
-                number == last,
-                plan.is_alone,
-            )
+            measure(&fleet.net, hosts, inventory, bare, number == last, plan.is_alone)
         })
     };
     let rounds: Vec<_> = (1..=last).map(round).collect();
@@ -106,12 +99,7 @@ pub fn run(plan: &Plan) {
 
 /// Returns whether the programs around the monitor are installed or not needed, and says if not.
 fn has_peers(plan: &Plan, part: &str) -> bool {
-    let peers = [
-        "prometheus",
-        "prometheus-alertmanager",
-        "chromium",
-        "chromedriver",
-    ];
+    let peers = ["prometheus", "prometheus-alertmanager", "chromium", "chromedriver"];
     if plan.is_alone {
         println!("The monitor runs without Prometheus, Alertmanager and the browser.\n");
     } else if let Err(missing) = privilege::check(&peers) {
@@ -148,8 +136,7 @@ fn measure(
     thread::sleep(SETTLE);
 
     let began = SystemTime::now();
-    net.fleet
-        .ip(&format!("route add blackhole {SINGLE_HOST} table local"));
+    net.fleet.ip(&format!("route add blackhole {SINGLE_HOST} table local"));
     let start = Reading::take(&setup.daemon, hosts);
     watch(&mut setup, inventory, 1);
     let middle = Reading::take(&setup.daemon, hosts);
@@ -238,12 +225,7 @@ fn outage_aims(during: &Phase, killed: SystemTime, moments: [Option<SystemTime>;
 fn print_incidents(daemon: &Daemon<'_>) {
     println!("The most urgent incidents:\n");
     let incidents = daemon.json("incidents");
-    for incident in incidents["incidents"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .take(LISTED)
-    {
+    for incident in incidents["incidents"].as_array().into_iter().flatten().take(LISTED) {
         let text = |field: &str| incident[field].as_str().unwrap_or_default();
         println!("* {}: {}", text("severity"), text("summary"));
     }

@@ -54,13 +54,7 @@ pub fn run(plan: &Plan, baseline: Baseline) -> Vec<Line> {
             let window = if targets < MILLION { plan.window } else { LONG };
             progress(engine.name(), targets);
             let daemon = fleet.monitor(targets, engine, interval, "groups");
-            all.push(measure(
-                &daemon,
-                engine,
-                targets,
-                interval,
-                window.max(interval),
-            ));
+            all.push(measure(&daemon, engine, targets, interval, window.max(interval)));
         }
     }
     let lines: Vec<_> = all.iter().map(|inside| inside.line.clone()).collect();
@@ -149,10 +143,8 @@ pub fn measure(
 fn warm_up(daemon: &Daemon<'_>, targets: u32, interval: Duration) {
     // Not all can be up earlier, and to ask in vain takes long in an emulator.
     thread::sleep(interval);
-    daemon.until(
-        "all are up",
-        3 * interval + Duration::from_secs(30),
-        |scrape| scrape.targets("up") >= u64::from(targets),
-    );
+    daemon.until("all are up", 3 * interval + Duration::from_secs(30), |scrape| {
+        scrape.targets("up") >= u64::from(targets)
+    });
     thread::sleep(interval.min(SETTLES));
 }

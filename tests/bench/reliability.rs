@@ -55,71 +55,58 @@ const EACH: Duration = Duration::from_secs(5);
 type Fault = (&'static str, fn(&Scene<'_>));
 
 /// What happens, in this order. In the last one a host dies.
-const FAULTS: [Fault; 6] = [
-    ("monitor paused for 10 s", |scene| {
-        scene.signal(Signal::STOP);
-        sleep(Duration::from_secs(10));
-        scene.signal(Signal::CONT);
-    }),
-    ("a tenth of the CPU for 30 s", |scene| {
-        for _ in 0..100 {
+const FAULTS: [Fault; 6] =
+    [
+        ("monitor paused for 10 s", |scene| {
             scene.signal(Signal::STOP);
-            sleep(Duration::from_millis(270));
+            sleep(Duration::from_secs(10));
             scene.signal(Signal::CONT);
-            sleep(Duration::from_millis(30));
-        }
-    }),
-    ("1 % loss", |scene| {
-        let rng = Mutex::new(SmallRng::seed_from_u64(1));
-        scene.hosts.now(move |request| {
-            let mut rng = locked(&rng);
-            if rng.random_bool(0.01) {
-                vec![]
-            } else {
-                vec![request.reply()]
+        }),
+        ("a tenth of the CPU for 30 s", |scene| {
+            for _ in 0..100 {
+                scene.signal(Signal::STOP);
+                sleep(Duration::from_millis(270));
+                scene.signal(Signal::CONT);
+                sleep(Duration::from_millis(30));
             }
-        });
-        sleep(WINDOW);
-        scene.hosts.now(answer);
-    }),
-    ("link down 3 times for 6 s", |scene| {
-        let link = |state| {
-            scene
-                .fleet
-                .net
-                .fleet
-                .ip(&format!("link set {WIRE} {state}"))
-        };
-        for _ in 0..3 {
-            link("down");
-            sleep(Duration::from_secs(6));
-            link("up");
-            sleep(Duration::from_secs(4));
-        }
-    }),
-    ("a policer passes 70 %", |scene| {
-        let (policer, start) = (Mutex::new(Policer::default()), Instant::now());
-        scene.hosts.now(move |request| {
-            if locked(&policer).passes(request.bytes.len(), start.elapsed()) {
-                vec![request.reply()]
-            } else {
-                vec![]
+        }),
+        ("1 % loss", |scene| {
+            let rng = Mutex::new(SmallRng::seed_from_u64(1));
+            scene.hosts.now(move |request| {
+                let mut rng = locked(&rng);
+                if rng.random_bool(0.01) { vec![] } else { vec![request.reply()] }
+            });
+            sleep(WINDOW);
+            scene.hosts.now(answer);
+        }),
+        ("link down 3 times for 6 s", |scene| {
+            let link = |state| scene.fleet.net.fleet.ip(&format!("link set {WIRE} {state}"));
+            for _ in 0..3 {
+                link("down");
+                sleep(Duration::from_secs(6));
+                link("up");
+                sleep(Duration::from_secs(4));
             }
-        });
-        sleep(policer::MEASURING + Duration::from_secs(90));
-        scene.hosts.now(answer);
-    }),
-    ("a host dies", |scene| {
-        let dead = scene.dead;
-        scene.hosts.now(move |request| {
-            if request.destination == dead {
-                vec![]
-            } else {
-                vec![request.reply()]
-            }
-        });
-    }),
-];
+        }),
+        ("a policer passes 70 %", |scene| {
+            let (policer, start) = (Mutex::new(Policer::default()), Instant::now());
+            scene.hosts.now(move |request| {
+                if locked(&policer).passes(request.bytes.len(), start.elapsed()) {
+                    vec![request.reply()]
+                } else {
+                    vec![]
+                }
+            });
+            sleep(policer::MEASURING + Duration::from_secs(90));
+            scene.hosts.now(answer);
+        }),
+        ("a host dies", |scene| {
+            let dead = scene.dead;
+            scene.hosts.now(move |request| {
+                if request.destination == dead { vec![] } else { vec![request.reply()] }
+            });
+        }),
+    ];
 
 /// A rule, and the query that tells when it is true.
 struct Rule {
@@ -222,10 +209,8 @@ pub fn run() -> Result<(), String> {
             list
         })
     };
-    let config = format!(
-        "defaults: {{probe: icmp}}\ngroups:\n- name: fleet\n  targets:\n{}",
-        list("  ")
-    );
+    let config =
+        format!("defaults: {{probe: icmp}}\ngroups:\n- name: fleet\n  targets:\n{}", list("  "));
     let daemon = Daemon::run(&fleet.net.monitor, &config);
     let config = "modules: {icmp: {prober: icmp}}\n";
     let blackbox = Exporter::start(&fleet, blackbox::PROGRAM, config, 9115)?;
@@ -260,9 +245,7 @@ pub fn run() -> Result<(), String> {
             let begin = now();
             begins.push(begin);
             inject(&scene);
-            sleep(Duration::from_secs_f64(
-                (begin + WINDOW.as_secs_f64() - now()).max(0.0),
-            ));
+            sleep(Duration::from_secs_f64((begin + WINDOW.as_secs_f64() - now()).max(0.0)));
         }
         fping.stop.store(true, Relaxed);
         (begins, running.join().unwrap_or_default())
@@ -270,12 +253,7 @@ pub fn run() -> Result<(), String> {
 
     let mut rows = Vec::new();
     let since = Duration::from_secs_f64(now() - begins[0]);
-    for Rule {
-        monitor,
-        condition,
-        query,
-    } in RULES
-    {
+    for Rule { monitor, condition, query } in RULES {
         let series = prometheus.ask_since(since, query)?;
         rows.push((monitor, condition, series.iter().flat_map(starts).collect()));
     }
@@ -301,9 +279,7 @@ fn print(rows: &[(&str, &str, Vec<Alarm>)], begins: &[f64], dead: &str) {
             row.push(alarms.iter().filter(is_false).count().to_string());
         }
         let death = begins.last().copied().unwrap_or_default();
-        let found = alarms
-            .iter()
-            .find(|(host, at)| host == dead && *at >= death);
+        let found = alarms.iter().find(|(host, at)| host == dead && *at >= death);
         row.push(found.map_or("not found".into(), |(_, at)| format!("{:.0} s", at - death)));
         table.add_row(row);
     }
@@ -348,9 +324,7 @@ scrape_configs:
 /// Returns when a series of alerts began, with the host that it is about, if it is about one.
 fn starts(series: &serde_json::Value) -> Vec<Alarm> {
     let labels = &series["metric"];
-    let host = ["target", "host", "instance"]
-        .iter()
-        .find_map(|label| labels[label].as_str());
+    let host = ["target", "host", "instance"].iter().find_map(|label| labels[label].as_str());
     let host = host.unwrap_or_default();
     let values = series["values"].as_array().into_iter().flatten();
     let times = values.filter_map(|value| value[0].as_f64());
@@ -408,9 +382,7 @@ impl Fping {
             let listed: BTreeSet<_> = process.stdout().lines().map(str::to_owned).collect();
             alarms.extend(listed.difference(&known).map(|host| (host.clone(), now())));
             known = listed;
-            sleep(Duration::from_secs_f64(
-                (begin + EACH.as_secs_f64() - now()).max(0.0),
-            ));
+            sleep(Duration::from_secs_f64((begin + EACH.as_secs_f64() - now()).max(0.0)));
         }
         alarms
     }

@@ -39,13 +39,7 @@ const STAGGER: Duration = Duration::from_secs(2);
 pub fn run(_: &Plan) {
     // A deadlocked application keeps its connections open.
     let files = getrlimit(Resource::Nofile);
-    let _ = setrlimit(
-        Resource::Nofile,
-        Rlimit {
-            current: files.maximum,
-            ..files
-        },
-    );
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files });
     eprintln!("measuring failed requests: about nine minutes");
     without_limit();
     under_load();
@@ -71,10 +65,7 @@ fn under_load() {
     let [haproxy, nginx] = LOADED_PAIRS.map(|pair| {
         let balancers = pair.map(|(balancer, _)| balancer);
         play_all(ShopEvent::UNDER_LOAD.iter().flat_map(|&(event, _, load)| {
-            let plan = ShopPlan {
-                load: Some(load),
-                ..event.plan()
-            };
+            let plan = ShopPlan { load: Some(load), ..event.plan() };
             balancers.chunks(1).map(move |one| (event, plan, one))
         }))
     });
@@ -97,9 +88,7 @@ fn play_all<'a>(
             scope.spawn(move || play(event, &plan, balancers))
         });
         let plays: Vec<_> = plays.collect();
-        let figures = plays
-            .into_iter()
-            .map(|play| play.join().expect("the event plays"));
+        let figures = plays.into_iter().map(|play| play.join().expect("the event plays"));
         figures.collect()
     })
 }
@@ -122,9 +111,5 @@ fn play(event: ShopEvent, plan: &ShopPlan, balancers: &[Balancer]) -> Vec<usize>
         shop.pages().len(),
         held_jobs,
     ];
-    counts
-        .iter()
-        .map(|count| count.failed as usize)
-        .chain(outcomes)
-        .collect()
+    counts.iter().map(|count| count.failed as usize).chain(outcomes).collect()
 }

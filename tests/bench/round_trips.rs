@@ -34,10 +34,7 @@ pub struct Load {
 
 impl Load {
     pub const fn each_second(hosts: u32) -> Self {
-        Self {
-            hosts,
-            interval: Duration::from_secs(1),
-        }
+        Self { hosts, interval: Duration::from_secs(1) }
     }
 
     /// Returns the pings a second.

@@ -28,16 +28,10 @@ use crate::{
 const FLEET: Load = Load::each_second(1_000);
 
 /// The largest fleet at the default interval. Its pings leave in batches, and no peer keeps up.
-const LARGEST_FLEET: Load = Load {
-    hosts: MOST,
-    interval: Duration::from_secs(5),
-};
+const LARGEST_FLEET: Load = Load { hosts: MOST, interval: Duration::from_secs(5) };
 
 /// Slow enough that every tool sleeps between two pings.
-const LONE_HOST: Load = Load {
-    hosts: 1,
-    interval: Duration::from_millis(40),
-};
+const LONE_HOST: Load = Load { hosts: 1, interval: Duration::from_millis(40) };
 
 /// With one interval, the time until each host has had its first verdict.
 const WARM_UP: Duration = Duration::from_millis(1_500);
@@ -51,18 +45,8 @@ struct Peer {
 }
 
 const PEERS: [Peer; 4] = [
-    Peer {
-        name: "iputils ping",
-        program: "ping",
-        fleet: None,
-        measure: ping::round_trips,
-    },
-    Peer {
-        name: "fping",
-        program: "fping",
-        fleet: Some(FLEET),
-        measure: fping::round_trips,
-    },
+    Peer { name: "iputils ping", program: "ping", fleet: None, measure: ping::round_trips },
+    Peer { name: "fping", program: "fping", fleet: Some(FLEET), measure: fping::round_trips },
     Peer {
         name: "blackbox_exporter",
         program: blackbox::PROGRAM,
@@ -95,9 +79,7 @@ pub fn run(plan: &Plan) {
     println!("Round-trip times by ICMP: a lone host, every {interval:?}\n\n{lone}\n");
     let mut signed = new_table();
     for (name, has_xdp) in [("default agent", false), ("XDP reflector", true)] {
-        add_row(&mut signed, name, LONE_HOST, |fleet| {
-            signed_udp(fleet, has_xdp, window)
-        });
+        add_row(&mut signed, name, LONE_HOST, |fleet| signed_udp(fleet, has_xdp, window));
     }
     println!("Round-trip times by signed UDP: a lone host, with sockets and TC\n\n{signed}\n");
     println!(
@@ -143,9 +125,7 @@ fn icmp_table(own: Load, load_of: fn(&Peer) -> Option<Load>, window: Duration) -
 fn add_engine(table: &mut Table, engine: Engine, load: Load, window: Duration) {
     let config = Fleet::config(load.hosts, engine, load.interval, "groups");
     let config = config.replace("timeout:", "probe: icmp, timeout:");
-    add_row(table, engine.name(), load, |fleet| {
-        Ok(monitor(fleet, &config, load, window))
-    });
+    add_row(table, engine.name(), load, |fleet| Ok(monitor(fleet, &config, load, window)));
 }
 
 /// Measures on idle and on busy cores, each time in a new network.

@@ -41,22 +41,13 @@ const DIMENSIONS: [Dimension; 9] = [
     Dimension {
         name: "groups",
         high: |hosts| hosts / 20,
-        shape: |plain, groups| Shape {
-            groups,
-            is_listed: false,
-            ..plain
-        },
+        shape: |plain, groups| Shape { groups, is_listed: false, ..plain },
         aim: None,
     },
     Dimension {
         name: "held-groups",
         high: |hosts| hosts / 20,
-        shape: |plain, groups| Shape {
-            groups,
-            is_listed: false,
-            is_held: true,
-            ..plain
-        },
+        shape: |plain, groups| Shape { groups, is_listed: false, is_held: true, ..plain },
         aim: None,
     },
     Dimension {
@@ -85,10 +76,7 @@ const DIMENSIONS: [Dimension; 9] = [
     Dimension {
         name: "services",
         high: |_| 10,
-        shape: |plain, services| Shape {
-            services,
-            ..Shape::plain(plain.hosts / 10)
-        },
+        shape: |plain, services| Shape { services, ..Shape::plain(plain.hosts / 10) },
         aim: None,
     },
     Dimension {
@@ -100,11 +88,7 @@ const DIMENSIONS: [Dimension; 9] = [
     Dimension {
         name: "actions",
         high: |_| 20,
-        shape: |plain, actions| Shape {
-            actions,
-            dying: plain.hosts / 2,
-            ..plain
-        },
+        shape: |plain, actions| Shape { actions, dying: plain.hosts / 2, ..plain },
         aim: Some(|[low, _]| {
             at_most(
                 "CPU of two actions while no verdict changes",
@@ -117,17 +101,9 @@ const DIMENSIONS: [Dimension; 9] = [
     Dimension {
         name: "churn",
         high: |hosts| hosts / 5 * 14,
-        shape: |plain, replacements| Shape {
-            replacements,
-            ..Shape::plain(plain.hosts / 25)
-        },
+        shape: |plain, replacements| Shape { replacements, ..Shape::plain(plain.hosts / 25) },
         aim: Some(|[_, high]| {
-            at_most(
-                "peak memory, with a report",
-                high.peak_memory,
-                150e6,
-                megabytes,
-            )
+            at_most("peak memory, with a report", high.peak_memory, 150e6, megabytes)
         }),
     },
 ];
@@ -136,37 +112,12 @@ const DIMENSIONS: [Dimension; 9] = [
 type Figure = (&'static str, fn(&Costs) -> f64, fn(f64) -> String, f64);
 
 const FIGURES: [Figure; 10] = [
-    (
-        "CPU time until all hosts are up",
-        |cost| cost.start,
-        time,
-        0.05,
-    ),
+    ("CPU time until all hosts are up", |cost| cost.start, time, 0.05),
     ("time until all verdicts", |cost| cost.verdicts, time, 0.0),
-    (
-        "CPU time meanwhile, of the probers",
-        |cost| cost.probers,
-        time,
-        0.05,
-    ),
-    (
-        "CPU time meanwhile, of the rest",
-        |cost| cost.others,
-        time,
-        0.05,
-    ),
-    (
-        "CPU afterwards, without the probers",
-        |cost| cost.calm.total,
-        percent,
-        0.005,
-    ),
-    (
-        "CPU time of the replacements",
-        |cost| cost.replacements,
-        time,
-        0.05,
-    ),
+    ("CPU time meanwhile, of the probers", |cost| cost.probers, time, 0.05),
+    ("CPU time meanwhile, of the rest", |cost| cost.others, time, 0.05),
+    ("CPU afterwards, without the probers", |cost| cost.calm.total, percent, 0.005),
+    ("CPU time of the replacements", |cost| cost.replacements, time, 0.05),
     ("CPU time of a scrape", |cost| cost.scrape, time, 0.05),
     ("CPU time of a report", |cost| cost.report, time, 0.05),
     ("resident memory", |cost| cost.memory, megabytes, 0.0),
@@ -175,16 +126,12 @@ const FIGURES: [Figure; 10] = [
 
 /// Returns the tables that the value of `--shapes` selects.
 pub fn select(names: &str) -> Result<Vec<String>, String> {
-    let known: Vec<_> = DIMENSIONS
-        .iter()
-        .map(|dimension| dimension.name)
-        .chain([LIMIT, LASTING])
-        .collect();
+    let known: Vec<_> =
+        DIMENSIONS.iter().map(|dimension| dimension.name).chain([LIMIT, LASTING]).collect();
     match names.split(',').find(|name| !known.contains(name)) {
-        Some(name) => Err(format!(
-            "error: there is no shape {name}; choose from {}",
-            known.join(", ")
-        )),
+        Some(name) => {
+            Err(format!("error: there is no shape {name}; choose from {}", known.join(", ")))
+        }
         None => Ok(names.split(',').map(Into::into).collect()),
     }
 }
@@ -218,20 +165,12 @@ fn compare(dimension: &Dimension, hosts: u32) {
     let shapes = [low, 10 * low].map(|value| (dimension.shape)(Shape::plain(hosts), value));
     progress(dimension.name, shapes[0].hosts);
     let costs = shapes.map(Costs::measure);
-    let mut table = table::new(&[
-        dimension.name,
-        &low.to_string(),
-        &(10 * low).to_string(),
-        "growth",
-    ]);
+    let mut table =
+        table::new(&[dimension.name, &low.to_string(), &(10 * low).to_string(), "growth"]);
     let mut steepest = 0.0_f64;
     for (name, value, format, noise) in FIGURES {
         let [low, high] = costs.each_ref().map(value);
-        let growth = if low.is_finite() {
-            high.max(noise) / low.max(noise)
-        } else {
-            low
-        };
+        let growth = if low.is_finite() { high.max(noise) / low.max(noise) } else { low };
         steepest = steepest.max(growth);
         if high > 0.0 {
             table.add_row([name.into(), format(low), format(high), digits(growth)]);
@@ -239,12 +178,7 @@ fn compare(dimension: &Dimension, hosts: u32) {
     }
     let [low, high] = costs.each_ref().map(|cost| cost.calm.busiest());
     table.add_row(["busiest other thread afterwards", &low, &high, ""]);
-    let mut aims = Aims(vec![at_most(
-        "steepest growth",
-        steepest,
-        MAX_GROWTH,
-        digits,
-    )]);
+    let mut aims = Aims(vec![at_most("steepest growth", steepest, MAX_GROWTH, digits)]);
     aims.0.push(verdict_aim(shapes[1], &costs[1]));
     aims.0.extend(dimension.aim.map(|aim| aim(&costs)));
     println!("{}\n\n{table}\n\n{aims}", shapes[0]);
@@ -252,12 +186,7 @@ fn compare(dimension: &Dimension, hosts: u32) {
 
 /// Each group has ten hosts, which is the minimum for a mass failure.
 fn measure_limit(groups: u32) {
-    let shape = Shape {
-        groups,
-        dying: 2 * groups,
-        is_listed: false,
-        ..Shape::plain(10 * groups)
-    };
+    let shape = Shape { groups, dying: 2 * groups, is_listed: false, ..Shape::plain(10 * groups) };
     progress("the limit of groups", shape.hosts);
     let costs = Costs::measure(shape);
     let mut table = table::new(&["groups", &groups.to_string()]);
@@ -267,20 +196,12 @@ fn measure_limit(groups: u32) {
         }
     }
     table.add_row(["busiest other thread afterwards", &costs.calm.busiest()]);
-    println!(
-        "{shape}\n\n{table}\n\n{}",
-        Aims(vec![verdict_aim(shape, &costs)])
-    );
+    println!("{shape}\n\n{table}\n\n{}", Aims(vec![verdict_aim(shape, &costs)]));
 }
 
 fn verdict_aim(shape: Shape, costs: &Costs) -> Aim {
     // Behind a dead parent, a host is `unknown` after two further pings.
     let pings = if shape.has_parents { 5.0 } else { 3.0 };
     let promised = pings * shape.interval().as_secs_f64() + 1.0;
-    at_most(
-        "time until all verdicts are seen",
-        costs.verdicts,
-        promised + POLLING,
-        time,
-    )
+    at_most("time until all verdicts are seen", costs.verdicts, promised + POLLING, time)
 }

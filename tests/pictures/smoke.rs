@@ -15,21 +15,11 @@ use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
 const ADDRESS: &str = "198.19.0.1";
 
 fn record_day(folder: &Path) {
-    let now = SystemTime::UNIX_EPOCH
-        .elapsed()
-        .unwrap_or_default()
-        .as_secs();
-    let (mut store, mut random) = (
-        Store::new(folder.into(), u64::MAX),
-        SmallRng::seed_from_u64(1),
-    );
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+    let (mut store, mut random) = (Store::new(folder.into(), u64::MAX), SmallRng::seed_from_u64(1));
     for minute in 0..1_440 {
         let congestion = (1.0 - ((minute as f64 - 400.0) / 130.0).powi(2)).max(0.0);
-        let route = if (1_050..1_250).contains(&minute) {
-            21e6
-        } else {
-            9e6
-        };
+        let route = if (1_050..1_250).contains(&minute) { 21e6 } else { 9e6 };
         let mut samples = Samples::default();
         for _ in 0..12 {
             let queue = -random.random::<f64>().ln() * (0.5e6 + 8e6 * congestion);
@@ -64,10 +54,7 @@ pub fn draw(file: &Path) {
     });
     let browser = Browser::start(&net.monitor);
     browser.emulate(1040, "light");
-    browser.open(&format!(
-        "http://{}/targets/web/web-1?since=24h",
-        Daemon::web()
-    ));
+    browser.open(&format!("http://{}/targets/web/web-1?since=24h", Daemon::web()));
     browser.until("document.querySelector('.plot')");
     browser.run("document.querySelector('.smoke').scrollIntoView()");
     browser.draw_element(".smoke", file);

@@ -42,14 +42,7 @@ const MIN_ROUND: Duration = Duration::from_millis(500);
 const SAMPLES: usize = 12;
 
 /// What people look at before each measurement. An answer may leave a cache behind.
-const PAGES: [&str; 6] = [
-    "targets",
-    "services",
-    "jobs",
-    "incidents",
-    "events",
-    "latency/overview",
-];
+const PAGES: [&str; 6] = ["targets", "services", "jobs", "incidents", "events", "latency/overview"];
 
 /// The fewest rounds: the first third replaces the whole fleet, and the others are compared.
 pub const MIN_ROUNDS: usize = 3 * LIVING;
@@ -144,10 +137,7 @@ fn play_round(daemon: &Daemon<'_>, folder: &Path, hosts: &Hosts, living: Range<u
 fn check_report(daemon: &Daemon<'_>, generations: usize) {
     let count = daemon.json("report")["target_count"].as_u64();
     let listed = ((generations + LIVING - 1) * generation::HOSTS) as u64;
-    assert!(
-        count >= Some(listed),
-        "{listed} hosts were listed, but the report has {count:?}"
-    );
+    assert!(count >= Some(listed), "{listed} hosts were listed, but the report has {count:?}");
 }
 
 /// Describes the series that still name a generation before this one. Those of ended incidents stay
@@ -161,9 +151,7 @@ fn left_behind(daemon: &Daemon<'_>, generation: usize) -> Option<String> {
     });
     let first = series.next()?;
     let count = 1 + series.count();
-    Some(format!(
-        "{count} series name what has left, such as {first}"
-    ))
+    Some(format!("{count} series name what has left, such as {first}"))
 }
 
 /// Waits until a host of this generation is up.
@@ -174,11 +162,7 @@ fn until_judged(daemon: &Daemon<'_>, generation: Generation) {
         let mut groups = summary["groups"].as_array().into_iter().flatten();
         groups.any(|known| known["group"] == *group && known["targets"]["up"].as_u64() > Some(0))
     };
-    assert!(
-        eventually(WITHIN, is_judged),
-        "no host of {group} is up\n{}",
-        daemon.json("summary")
-    );
+    assert!(eventually(WITHIN, is_judged), "no host of {group} is up\n{}", daemon.json("summary"));
 }
 
 /// Sends a heartbeat for the service of each living host, once a second.

@@ -76,18 +76,11 @@ pub const FAULTS: [Fault; 16] = [
 ];
 
 const fn calm(name: &'static str, inject: fn(&mut Monitor<'_>, &mut SmallRng)) -> Fault {
-    Fault {
-        name,
-        disturbs: false,
-        inject,
-    }
+    Fault { name, disturbs: false, inject }
 }
 
 const fn disturbing(name: &'static str, inject: fn(&mut Monitor<'_>, &mut SmallRng)) -> Fault {
-    Fault {
-        disturbs: true,
-        ..calm(name, inject)
-    }
+    Fault { disturbs: true, ..calm(name, inject) }
 }
 
 /// Rewrites the file of targets several times, quickly.
@@ -159,11 +152,8 @@ fn starve(monitor: &mut Monitor<'_>, _: &mut SmallRng) {
 /// Takes the monitor's end of the wire down, or the other one.
 fn take_link_down(monitor: &mut Monitor<'_>, rng: &mut SmallRng, is_own: bool) {
     let time = Duration::from_millis(rng.random_range(50..4_000));
-    let (side, link) = if is_own {
-        (&monitor.net.monitor, monitor.wire)
-    } else {
-        (&monitor.net.fleet, WIRE)
-    };
+    let (side, link) =
+        if is_own { (&monitor.net.monitor, monitor.wire) } else { (&monitor.net.fleet, WIRE) };
     monitor.truth.disturb(EVERYBODY, LINK_SETTLES, || {
         side.ip(&format!("link set {link} down"));
         sleep(time);

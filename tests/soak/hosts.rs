@@ -60,10 +60,7 @@ impl HostSockets {
             raw.set_header_included_v4(true)?;
             raw.set_read_timeout(Some(NAP))?;
             set_socket_recv_buffer_size_force(&raw, 32 << 20)?;
-            Ok(Self {
-                raw,
-                _bound: UdpSocket::bind((Ipv4Addr::UNSPECIFIED, REFLECTOR_PORT))?,
-            })
+            Ok(Self { raw, _bound: UdpSocket::bind((Ipv4Addr::UNSPECIFIED, REFLECTOR_PORT))? })
         })
     }
 }
@@ -72,10 +69,7 @@ impl Hosts {
     /// Returns so many, all alive.
     pub fn new(count: usize, key: Key) -> Self {
         let live = (0..count).map(|_| AtomicBool::new(true));
-        Self {
-            live: live.collect(),
-            keys: Mutex::new([key; 2]),
-        }
+        Self { live: live.collect(), keys: Mutex::new([key; 2]) }
     }
 
     /// Returns the address of a host.
@@ -141,11 +135,8 @@ impl Hosts {
             return None;
         }
         let ping = Packet::from_bytes(message).ok()?;
-        let reflector = Reflector {
-            keys: *locked(&self.keys),
-            health: HEALTH_UNKNOWN,
-            ..Reflector::default()
-        };
+        let reflector =
+            Reflector { keys: *locked(&self.keys), health: HEALTH_UNKNOWN, ..Reflector::default() };
         let pong = reflector.answer(&ping, 0, 0).ok()?;
 
         // The kernel fills in length, identification and checksum (raw(7)). UDP over IPv4 needs no checksum.
@@ -171,11 +162,7 @@ mod tests {
         let mut packet = vec![0; 12];
         packet.extend([198, 18, 0, 1]);
         packet.extend(Hosts::address(host).octets());
-        packet.extend(
-            [40_000, REFLECTOR_PORT, 72, 0]
-                .map(u16::to_be_bytes)
-                .concat(),
-        );
+        packet.extend([40_000, REFLECTOR_PORT, 72, 0].map(u16::to_be_bytes).concat());
         packet.extend(Message::ping(7, 1, 2, 3).encode(key).to_bytes());
         packet
     }

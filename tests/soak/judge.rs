@@ -78,10 +78,7 @@ impl Judge {
         sightings: &[Sighting],
     ) -> Self {
         let removed = sightings.iter().filter(|seen| seen.state.is_none());
-        resets.extend(removed.map(|seen| Span {
-            from: seen.first.from,
-            until: seen.last.until,
-        }));
+        resets.extend(removed.map(|seen| Span { from: seen.first.from, until: seen.last.until }));
         let deadlines = Deadlines {
             interval: rules.interval,
             timeout: rules.timeout,
@@ -89,16 +86,12 @@ impl Judge {
             dead: rules.shortest(DEAD_AFTER)..=rules.detects(),
             recovery: rules.recovers(),
         };
-        Self {
-            rules,
-            auditor: Auditor::new(deadlines, disturbances, resets),
-        }
+        Self { rules, auditor: Auditor::new(deadlines, disturbances, resets) }
     }
 
     /// Returns what is wrong with this state of a host at some moment of `at`, if it was silent at these times.
     pub fn mistake(&self, state: State, at: Span, silences: &[Span]) -> Option<Mistake> {
-        self.auditor
-            .mistake(verdict::State::ALL[state as usize], at, silences)
+        self.auditor.mistake(verdict::State::ALL[state as usize], at, silences)
     }
 
     /// Returns how long it took to find the death with which this silence began; `None` if it was too short.
@@ -109,10 +102,7 @@ impl Judge {
                 && seen.first.until >= earliest
                 && seen.first.from < silence.until
         })?;
-        let found = Span {
-            from: silence.from,
-            until: dead.first.until,
-        };
+        let found = Span { from: silence.from, until: dead.first.until };
         Some(Detection {
             delay: found.until.saturating_sub(found.from),
             disturbed: self.auditor.is_disturbed(found),
@@ -131,25 +121,16 @@ mod tests {
     };
 
     fn span(from: u64, until: u64) -> Span {
-        Span {
-            from: Duration::from_secs(from),
-            until: Duration::from_secs(until),
-        }
+        Span { from: Duration::from_secs(from), until: Duration::from_secs(until) }
     }
 
     #[test]
     fn delay_is_counted_from_the_last_answer() {
-        let seen = |state, at| Sighting {
-            state: Some(state),
-            first: span(at, at),
-            last: span(at, at),
-        };
+        let seen =
+            |state, at| Sighting { state: Some(state), first: span(at, at), last: span(at, at) };
         let sightings = [seen(State::Up, 0), seen(State::Dead, 13)];
         let judge = |disturbances| Judge::new(RULES, disturbances, vec![], &[]);
-        let detection = |disturbed| Detection {
-            delay: Duration::from_secs(3),
-            disturbed,
-        };
+        let detection = |disturbed| Detection { delay: Duration::from_secs(3), disturbed };
         let found = judge(vec![]).detection(span(10, 20), &sightings);
         assert_eq!(found, Some(detection(false)));
         let found = judge(vec![span(11, 12)]).detection(span(10, 20), &sightings);
@@ -159,11 +140,7 @@ mod tests {
 
     #[test]
     fn new_target_has_time_to_be_judged() {
-        let sightings = [Sighting {
-            state: None,
-            first: span(5, 5),
-            last: span(15, 15),
-        }];
+        let sightings = [Sighting { state: None, first: span(5, 5), last: span(15, 15) }];
         let judge = Judge::new(RULES, vec![], vec![], &sightings);
         let silences = [span(0, 30)];
         assert_eq!(judge.mistake(State::Pending, span(16, 16), &silences), None);

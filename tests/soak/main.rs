@@ -75,11 +75,7 @@ fn main() -> ExitCode {
     if is_good && reloads > 0 {
         is_good = churn::run((reloads as usize).max(churn::MIN_ROUNDS));
     }
-    if is_good {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    }
+    if is_good { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// Ends this process when the one that started it ends, or when a thread panics.
@@ -99,9 +95,8 @@ fn end_with_parent() {
 fn mount(size: &str, folder: &str) {
     std::fs::create_dir_all(folder).expect("root may");
     let options = format!("size={size},mode=755");
-    let mounted = Command::new("mount")
-        .args(["-t", "tmpfs", "-o", &options, "none", folder])
-        .status();
+    let mounted =
+        Command::new("mount").args(["-t", "tmpfs", "-o", &options, "none", folder]).status();
     assert!(mounted.is_ok_and(|status| status.success()), "{folder}");
 }
 
@@ -132,14 +127,7 @@ fn soak(time: Duration, seed: u64, targets: Targets) -> Report {
         thread::sleep(rules.detects());
         let own_rng = SmallRng::seed_from_u64(seed + 1);
         let deaths = scope.spawn(|| {
-            deaths::run(
-                targets.mortals(),
-                &hosts,
-                &truth,
-                rules,
-                own_rng,
-                &deaths_end,
-            );
+            deaths::run(targets.mortals(), &hosts, &truth, rules, own_rng, &deaths_end);
         });
 
         let begin = truth.now();

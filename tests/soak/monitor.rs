@@ -74,10 +74,7 @@ impl<'a> Monitor<'a> {
             targets,
             rules,
             folder: folder.path().to_owned(),
-            version: Version {
-                keys: ["key-1", "key-1"].map(Into::into),
-                label: 0,
-            },
+            version: Version { keys: ["key-1", "key-1"].map(Into::into), label: 0 },
             daemon: None,
             agents: Vec::new(),
             gateway: "198.18.0.2",
@@ -89,9 +86,7 @@ impl<'a> Monitor<'a> {
         }
         monitor.write("key-1", &"01".repeat(16));
         monitor.list(|_| true);
-        monitor.agents = (0..AGENTS)
-            .map(|agent| monitor.start_agent(agent))
-            .collect();
+        monitor.agents = (0..AGENTS).map(|agent| monitor.start_agent(agent)).collect();
         let config = targets.configuration(rules, &monitor.version);
         let daemon = Daemon::run_by_in(dns.heartprobe(), folder, &net.monitor, &config);
         monitor.daemon = Some(daemon);
@@ -129,19 +124,13 @@ impl<'a> Monitor<'a> {
     pub fn relist(&self, is_wanted: impl FnMut(usize) -> bool) {
         let noticed = Duration::from_secs(1);
         let findable = self.targets.findable();
-        self.truth
-            .disturb(findable, noticed, || self.list(is_wanted));
+        self.truth.disturb(findable, noticed, || self.list(is_wanted));
     }
 
     fn list(&self, mut is_wanted: impl FnMut(usize) -> bool) {
         let wanted = self.targets.findable().filter(|&host| is_wanted(host));
-        let wanted: Vec<_> = wanted
-            .map(|host| format!("\"{}\"", Hosts::address(host)))
-            .collect();
-        self.write(
-            "new",
-            &format!("[{{\"targets\": [{}]}}]", wanted.join(", ")),
-        );
+        let wanted: Vec<_> = wanted.map(|host| format!("\"{}\"", Hosts::address(host))).collect();
+        self.write("new", &format!("[{{\"targets\": [{}]}}]", wanted.join(", ")));
         fs::rename(self.folder.join("new"), self.folder.join("found.json")).expect("it is ours");
     }
 
@@ -151,11 +140,7 @@ impl<'a> Monitor<'a> {
         for (name, [one, other]) in self.targets.names() {
             let is_retired = |host| self.retired.iter().any(|&(_, retired)| retired == host);
             let is_at_first = self.hosts.is_alive(one) && !is_retired(one);
-            let (old, new) = if is_at_first {
-                (one, other)
-            } else {
-                (other, one)
-            };
+            let (old, new) = if is_at_first { (one, other) } else { (other, one) };
             self.retired.retain(|&(_, host)| host != new);
             self.hosts.set(new, true);
             self.dns.set(&name, &Hosts::address(new).to_string());

@@ -45,10 +45,7 @@ impl Report {
         injected: &[(Duration, &str)],
     ) -> Self {
         let (disturbances, late) = (truth.disturbances(), truth.late());
-        let mut report = Self {
-            disturbed: [total(&disturbances), truth.now()],
-            ..Self::default()
-        };
+        let mut report = Self { disturbed: [total(&disturbances), truth.now()], ..Self::default() };
         for (target, (sightings, silences)) in seen.iter().zip(truth.silences()).enumerate() {
             let own = disturbances.iter().filter(|(who, _)| who.contains(&target));
             let (of_all, own): (Vec<_>, Vec<_>) = own.partition(|(who, _)| *who == EVERYBODY);
@@ -60,10 +57,7 @@ impl Report {
                 .flat_map(|seen| [(seen.state, seen.first), (seen.state, seen.last)]);
             let recorded = recorded.get(&target).into_iter().flatten();
             let moments = moments.chain(recorded.map(|&(state, at)| {
-                let span = Span {
-                    from: at,
-                    until: at,
-                };
+                let span = Span { from: at, until: at };
                 (Some(state), span)
             }));
             for (state, at) in moments {
@@ -72,10 +66,7 @@ impl Report {
                 let Some(mistake) = judge.mistake(state, at, &silences) else {
                     continue;
                 };
-                let before = Span {
-                    from: at.from.saturating_sub(rules.detects()),
-                    ..at
-                };
+                let before = Span { from: at.from.saturating_sub(rules.detects()), ..at };
                 if late.iter().any(|late| late.meets(before)) {
                     report.late += 1;
                     continue;
@@ -92,9 +83,7 @@ impl Report {
                 );
                 report.mistakes.push((mistake, told));
             }
-            let found = silences
-                .iter()
-                .filter_map(|&silence| judge.detection(silence, sightings));
+            let found = silences.iter().filter_map(|&silence| judge.detection(silence, sightings));
             report.detections.extend(found);
         }
         report
@@ -138,20 +127,14 @@ impl fmt::Display for Report {
             self.count(Mistake::Unexplained),
         )?;
         if self.late > 0 {
-            writeln!(
-                f,
-                "{} more not judged: this machine was too slow for the hosts",
-                self.late
-            )?;
+            writeln!(f, "{} more not judged: this machine was too slow for the hosts", self.late)?;
         }
         let [disturbed, all] = self.disturbed.map(|time| time.as_secs());
         writeln!(f, "the monitor was disturbed for {disturbed} of {all} s")?;
         for (disturbed, name) in [(false, "undisturbed"), (true, "during a fault")] {
             let all = self.detections.iter();
-            let mut delays: Vec<_> = all
-                .filter(|found| found.disturbed == disturbed)
-                .map(|found| found.delay)
-                .collect();
+            let mut delays: Vec<_> =
+                all.filter(|found| found.disturbed == disturbed).map(|found| found.delay).collect();
             delays.sort();
             let at = |share| quantile(&delays, share).map_or(f64::NAN, |delay| delay.as_secs_f64());
             writeln!(
@@ -212,9 +195,8 @@ fn since(time_of_day: Duration, began: Duration) -> Duration {
 /// Returns the time of day in a time as in RFC 3339, of UTC.
 fn time_of_day(time: &str) -> Option<Duration> {
     let (_, time) = time.trim_end_matches('Z').split_once('T')?;
-    let seconds = time.split(':').try_fold(0.0, |sum, part| {
-        Some(sum * 60.0 + part.parse::<f64>().ok()?)
-    })?;
+    let seconds =
+        time.split(':').try_fold(0.0, |sum, part| Some(sum * 60.0 + part.parse::<f64>().ok()?))?;
     Some(Duration::from_secs_f64(seconds))
 }
 

@@ -105,12 +105,9 @@ impl Targets {
 
     /// Returns the configuration.
     pub fn configuration(self, rules: Rules, version: &Version) -> String {
-        let [interval, timeout, session] = [
-            rules.interval,
-            rules.timeout,
-            rules.interval * 3 + rules.timeout,
-        ]
-        .map(|time| time.as_millis());
+        let [interval, timeout, session] =
+            [rules.interval, rules.timeout, rules.interval * 3 + rules.timeout]
+                .map(|time| time.as_millis());
         let ([current, previous], label) = (&version.keys, version.label);
         let found = Self::FOUND;
         let names: Vec<_> = self.names().map(|(name, _)| name).collect();

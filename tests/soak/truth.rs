@@ -42,10 +42,7 @@ impl Truth {
     /// Notes that a target falls silent now.
     pub fn silent(&self, target: usize) {
         let from = self.now();
-        locked(&self.silences)[target].push(Span {
-            from,
-            until: Duration::MAX,
-        });
+        locked(&self.silences)[target].push(Span { from, until: Duration::MAX });
     }
 
     /// Notes that a target answers again from now on.

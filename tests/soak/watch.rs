@@ -31,12 +31,7 @@ pub struct Watcher<'a> {
 impl<'a> Watcher<'a> {
     /// Returns one that has seen nothing.
     pub fn new(monitor: &'a Namespace, truth: &'a Truth, targets: Targets) -> Self {
-        Self {
-            monitor,
-            truth,
-            targets,
-            found: (u64::MAX, Vec::new()),
-        }
+        Self { monitor, truth, targets, found: (u64::MAX, Vec::new()) }
     }
 
     /// Looks until it is to stop, and returns what each target was seen as.
@@ -61,10 +56,7 @@ impl<'a> Watcher<'a> {
         let answer = self.get("/api/v1/states")?;
         let fleet = answer["fleet"].as_u64()?;
         if self.found.0 != fleet {
-            let page = self.get(&format!(
-                "/api/v1/targets?group={}&limit=1000",
-                Targets::FOUND
-            ))?;
+            let page = self.get(&format!("/api/v1/targets?group={}&limit=1000", Targets::FOUND))?;
             if page["fleet"].as_u64()? != fleet {
                 return None;
             }
@@ -96,10 +88,6 @@ impl<'a> Watcher<'a> {
 fn note(sightings: &mut Vec<Sighting>, state: Option<State>, at: Span) {
     match sightings.last_mut() {
         Some(last) if last.state == state => last.last = at,
-        _ => sightings.push(Sighting {
-            state,
-            first: at,
-            last: at,
-        }),
+        _ => sightings.push(Sighting { state, first: at, last: at }),
     }
 }

@@ -89,14 +89,8 @@ impl Agent {
 
     /// Waits until it has logged this.
     pub fn until_logged(&self, text: &str) {
-        let said = poll(after(8), || {
-            self.process.stderr().contains(text).then_some(())
-        });
-        assert!(
-            said.is_some(),
-            "not logged: {text}\n{}",
-            self.process.stderr()
-        );
+        let said = poll(after(8), || self.process.stderr().contains(text).then_some(()));
+        assert!(said.is_some(), "not logged: {text}\n{}", self.process.stderr());
     }
 }
 
@@ -130,9 +124,8 @@ impl Work {
 pub fn until_up(daemon: &Daemon<'_>, services: &[&str], agent: &Agent) {
     let up = poll(after(8), || {
         let scrape = daemon.scrape();
-        let all = services
-            .iter()
-            .all(|service| scrape.service_state(HOST, service) == Some(State::Up));
+        let all =
+            services.iter().all(|service| scrape.service_state(HOST, service) == Some(State::Up));
         (all && scrape.state(HOST) == Some(State::Up)).then_some(())
     });
     assert!(up.is_some(), "{}\n{}", daemon.log(), agent.process.stderr());

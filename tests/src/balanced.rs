@@ -47,10 +47,7 @@ impl WebServer {
                 count.fetch_add(1, Relaxed);
             }
         };
-        Self {
-            served,
-            _worker: http::serve(namespace, at, serve),
-        }
+        Self { served, _worker: http::serve(namespace, at, serve) }
     }
 
     /// Returns how many requests it has answered.
@@ -114,11 +111,7 @@ impl Client {
 
     /// Returns what became of the requests since then.
     pub fn since(&self, since: Instant) -> Vec<ClientAnswer> {
-        locked(&self.answers)
-            .iter()
-            .filter(|answer| answer.at >= since)
-            .cloned()
-            .collect()
+        locked(&self.answers).iter().filter(|answer| answer.at >= since).cloned().collect()
     }
 
     /// Waits until the newest requests, sent from now on, were answered by exactly these servers.
@@ -128,9 +121,7 @@ impl Client {
         let settled = || {
             let answers = self.since(start);
             let newest = answers.iter().rev().take(ENOUGH);
-            let mut pages: Vec<_> = newest
-                .filter_map(|answer| answer.page.clone().ok())
-                .collect();
+            let mut pages: Vec<_> = newest.filter_map(|answer| answer.page.clone().ok()).collect();
             let is_whole = pages.len() == ENOUGH;
             pages.sort();
             pages.dedup();
@@ -145,10 +136,6 @@ impl Client {
 pub fn until_listening(namespace: &Namespace, at: SocketAddr, process: &Process) {
     let connected = || namespace.enter(|| TcpStream::connect(at)).ok().map(drop);
     poll(Duration::from_secs(10), connected).unwrap_or_else(|| {
-        panic!(
-            "nobody listens on {at}: {}{}",
-            process.stdout(),
-            process.stderr()
-        )
+        panic!("nobody listens on {at}: {}{}", process.stdout(), process.stderr())
     });
 }

@@ -41,9 +41,7 @@ impl Hearing {
     /// Returns the next beat within this time, and where it comes from; panics at anything that is not a beat with a valid tag.
     pub fn beat_within(&self, within: Duration) -> Option<(Message, SocketAddr)> {
         let within = within.max(Duration::from_millis(1));
-        self.socket
-            .set_read_timeout(Some(within))
-            .expect("not zero");
+        self.socket.set_read_timeout(Some(within)).expect("not zero");
         let mut bytes = [0; 2 * LEN];
         let (length, from) = self.socket.recv_from(&mut bytes).ok()?;
         let packet = Packet::from_bytes(&bytes[..length]).expect("64 bytes");

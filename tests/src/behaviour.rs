@@ -37,10 +37,7 @@ pub type Behaviour = Box<dyn FnMut(&Ping) -> Vec<Reply> + Send>;
 impl Ping {
     /// Returns the pong as the specification has it.
     pub fn pong(&self) -> Message {
-        Message {
-            kind: Kind::Pong,
-            ..self.message
-        }
+        Message { kind: Kind::Pong, ..self.message }
     }
 
     fn answer(&self) -> Vec<u8> {
@@ -49,11 +46,7 @@ impl Ping {
 }
 
 fn at_once(bytes: Vec<u8>) -> Vec<Reply> {
-    vec![Reply {
-        after: Duration::ZERO,
-        bytes,
-        from: None,
-    }]
+    vec![Reply { after: Duration::ZERO, bytes, from: None }]
 }
 
 /// Returns the right answer at once.
@@ -68,13 +61,7 @@ pub fn silent() -> Behaviour {
 
 /// Returns the right answer, late.
 pub fn slow(by: Duration) -> Behaviour {
-    Box::new(move |ping| {
-        vec![Reply {
-            after: by,
-            bytes: ping.answer(),
-            from: None,
-        }]
-    })
+    Box::new(move |ping| vec![Reply { after: by, bytes: ping.answer(), from: None }])
 }
 
 /// No answer to the next pings, then the right one again.
@@ -116,22 +103,14 @@ pub fn wrong_key() -> Behaviour {
 pub fn wrong_port() -> Behaviour {
     Box::new(|ping| {
         let from = Some(SocketAddr::new(ping.at.ip(), 9));
-        vec![Reply {
-            after: Duration::ZERO,
-            bytes: ping.answer(),
-            from,
-        }]
+        vec![Reply { after: Duration::ZERO, bytes: ping.answer(), from }]
     })
 }
 
 /// Returns the right answer, from another host's address.
 pub fn from_stranger(stranger: SocketAddr) -> Behaviour {
     Box::new(move |ping| {
-        vec![Reply {
-            after: Duration::ZERO,
-            bytes: ping.answer(),
-            from: Some(stranger),
-        }]
+        vec![Reply { after: Duration::ZERO, bytes: ping.answer(), from: Some(stranger) }]
     })
 }
 

@@ -40,15 +40,9 @@ impl<'net> Browser<'net> {
         let folder = tempfile::tempdir().expect("a folder for the browser");
         // With this capability, Chromium raises its threads to nice -8 and starves other programs.
         let mut driver = Command::new("setpriv");
-        driver.args([
-            "--bounding-set=-sys_nice",
-            "--inh-caps=-sys_nice",
-            "chromedriver",
-        ]);
+        driver.args(["--bounding-set=-sys_nice", "--inh-caps=-sys_nice", "chromedriver"]);
         let (_, port) = DRIVER;
-        driver
-            .arg(format!("--port={port}"))
-            .env("TMPDIR", folder.path());
+        driver.arg(format!("--port={port}")).env("TMPDIR", folder.path());
         let mut browser = Self {
             namespace,
             session: String::new(),
@@ -87,10 +81,7 @@ impl<'net> Browser<'net> {
         let size =
             json!({"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": width < 800});
         for (command, parameters) in [
-            (
-                "Emulation.setEmulatedMedia",
-                json!({ "features": [scheme] }),
-            ),
+            ("Emulation.setEmulatedMedia", json!({ "features": [scheme] })),
             ("Emulation.setDeviceMetricsOverride", size),
         ] {
             self.control(command, &parameters);
@@ -99,10 +90,7 @@ impl<'net> Browser<'net> {
 
     /// Puts the browser into a time zone such as `Asia/Tokyo`.
     pub fn set_time_zone(&self, name: &str) {
-        self.control(
-            "Emulation.setTimezoneOverride",
-            &json!({ "timezoneId": name }),
-        );
+        self.control("Emulation.setTimezoneOverride", &json!({ "timezoneId": name }));
     }
 
     /// Runs this script on each page that is opened from now on, before its own.
@@ -119,8 +107,7 @@ impl<'net> Browser<'net> {
 
     /// Runs the body of a function on the page, and returns what it returns.
     pub fn run(&self, script: &str) -> Value {
-        self.execute(script)
-            .unwrap_or_else(|error| panic!("{script}: {error}"))
+        self.execute(script).unwrap_or_else(|error| panic!("{script}: {error}"))
     }
 
     /// Runs the body of an asynchronous function on the page, and returns its result.
@@ -145,10 +132,7 @@ impl<'net> Browser<'net> {
         poll(PATIENCE, is_true).unwrap_or_else(|| {
             let page = self.run("return `${location}\\n${document.body.innerText}`");
             let errors = self.log("browser").join("\n");
-            panic!(
-                "not true on the page: {expression}: {last:?}\n{}\n{errors}",
-                text(&page)
-            )
+            panic!("not true on the page: {expression}: {last:?}\n{}\n{errors}", text(&page))
         });
     }
 

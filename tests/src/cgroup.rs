@@ -35,10 +35,7 @@ impl Cgroup {
         let v1 = v2.join(controller);
         let parent = if v1.is_dir() { &v1 } else { v2 };
         // Version 2 wants to be asked for it.
-        let _ = fs::write(
-            parent.join("cgroup.subtree_control"),
-            format!("+{controller}"),
-        );
+        let _ = fs::write(parent.join("cgroup.subtree_control"), format!("+{controller}"));
         let group = Self(parent.join(format!("hp-{}-{controller}", std::process::id())));
         fs::create_dir(&group.0).expect("a cgroup can be made");
         group

@@ -33,10 +33,7 @@ impl Cluster {
     pub fn new(monitors: u8) -> Self {
         let net = Net::new();
         let more = (1..monitors).map(|number| net.add_monitor(number));
-        Self {
-            more: more.collect(),
-            net,
-        }
+        Self { more: more.collect(), net }
     }
 
     /// Returns the namespace of a monitor.
@@ -61,12 +58,7 @@ impl Cluster {
 
     /// Starts a monitor by this program, with this configuration.
     pub fn start_by(&self, program: Command, number: usize, config: &str) -> Daemon<'_> {
-        Daemon::run_by_in(
-            program,
-            folder_with_key('1'),
-            self.namespace(number),
-            config,
-        )
+        Daemon::run_by_in(program, folder_with_key('1'), self.namespace(number), config)
     }
 
     /// Starts [`HOST`] and [`ALIVE`], which answer.
@@ -110,11 +102,9 @@ pub fn until_all_up<'a, 'net: 'a>(monitors: impl IntoIterator<Item = &'a Daemon<
 
 /// Waits until a monitor counts so many monitors as live, itself included.
 pub fn until_live(daemon: &Daemon<'_>, monitors: u64) {
-    daemon.until(
-        &format!("{monitors} monitors are live"),
-        after(8) + SILENCE,
-        |scrape| scrape.count("heartprobe_cluster_members", &[("state", "live")]) == Some(monitors),
-    );
+    daemon.until(&format!("{monitors} monitors are live"), after(8) + SILENCE, |scrape| {
+        scrape.count("heartprobe_cluster_members", &[("state", "live")]) == Some(monitors)
+    });
 }
 
 /// Waits until a monitor hears the votes of so many others.

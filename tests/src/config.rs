@@ -23,10 +23,7 @@ fn stretched(time: Duration) -> Duration {
 
 /// Returns a configuration with one group, called `test`, of these targets.
 pub fn fleet(targets: &[&str]) -> String {
-    let targets: Vec<_> = targets
-        .iter()
-        .map(|target| format!("\"{target}\""))
-        .collect();
+    let targets: Vec<_> = targets.iter().map(|target| format!("\"{target}\"")).collect();
     let [interval, timeout, late_after] =
         [INTERVAL, TIMEOUT, LATE_AFTER].map(|time| stretched(time).as_millis());
     format!(
@@ -53,9 +50,8 @@ pub fn raw_engine() -> String {
 
 /// Adds the engine under test to a configuration, unless it names one or raw frames cannot reach its targets.
 pub(crate) fn with_engine(config: &str) -> String {
-    let is_decided = ["engine:", "xdp: off", "127.0.0.", "\"::1\""]
-        .iter()
-        .any(|text| config.contains(text));
+    let is_decided =
+        ["engine:", "xdp: off", "127.0.0.", "\"::1\""].iter().any(|text| config.contains(text));
     match env::var(ENGINE) {
         Ok(engine) if !is_decided => format!("{config}\nengine: {engine}\n"),
         _ => config.to_owned(),

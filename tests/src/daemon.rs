@@ -50,11 +50,7 @@ pub fn heartprobe() -> Command {
 
 /// Another build of the program.
 pub fn heartprobe_at(program: &Path) -> Command {
-    assert!(
-        program.is_file(),
-        "{}: not built; run `cargo build` first",
-        program.display()
-    );
+    assert!(program.is_file(), "{}: not built; run `cargo build` first", program.display());
     let mut command = Command::new(program);
     // Colours are for terminals; a log level of the developer's own would change what tests look for.
     command.env("NO_COLOR", "1").env_remove("RUST_LOG");
@@ -143,8 +139,7 @@ impl<'net> Daemon<'net> {
     /// Ends it by this signal, calls `meanwhile`, and starts it again. Waits only until its API answers.
     #[must_use]
     pub fn restart_unready(self, signal: Signal, meanwhile: impl FnOnce()) -> Self {
-        self.relaunch(heartprobe(), signal, meanwhile)
-            .until_serving()
+        self.relaunch(heartprobe(), signal, meanwhile).until_serving()
     }
 
     /// Starts the daemon with the files in this folder, and waits only until its API answers.
@@ -154,11 +149,7 @@ impl<'net> Daemon<'net> {
 
     fn until_serving(self) -> Self {
         let serves = || monitor::get(self.namespace.shared(), "/api/v1/monitor").is_ok();
-        assert!(
-            eventually(START, serves),
-            "the daemon does not answer\n{}",
-            self.log()
-        );
+        assert!(eventually(START, serves), "the daemon does not answer\n{}", self.log());
         self
     }
 
@@ -166,9 +157,7 @@ impl<'net> Daemon<'net> {
         self.signal(signal);
         self.exit(START);
         meanwhile();
-        let Self {
-            namespace, folder, ..
-        } = self;
+        let Self { namespace, folder, .. } = self;
         let config = fs::read_to_string(folder.path().join("heartprobe.yml"));
         let config = config.expect("it was started with it");
         Self::launch(namespace, folder, &config, program)
@@ -199,11 +188,7 @@ impl<'net> Daemon<'net> {
         fs::write(&file, config::with_engine(config)).expect("the folder is ours");
         monitor::add_arguments(&mut program, &file, has_storage.then(|| folder.path()));
         let process = Process::start(namespace, &mut program);
-        Self {
-            namespace,
-            process,
-            folder,
-        }
+        Self { namespace, process, folder }
     }
 
     fn until_ready(mut self) -> Self {
@@ -250,9 +235,7 @@ impl<'net> Daemon<'net> {
     /// Its metrics as text.
     pub fn metrics(&self) -> String {
         match self.get("/metrics") {
-            Ok(Response {
-                status: 200, body, ..
-            }) => body,
+            Ok(Response { status: 200, body, .. }) => body,
             other => panic!("no metrics: {other:?}\n{}{}", self.waits(), self.log()),
         }
     }
@@ -285,11 +268,7 @@ impl<'net> Daemon<'net> {
     ) -> Scrape {
         let matching = || Some(self.scrape()).filter(&condition);
         let first = poll(within, matching).unwrap_or_else(|| {
-            panic!(
-                "not within {within:?}: {what}\n{}\n{}",
-                self.picture(),
-                self.log()
-            )
+            panic!("not within {within:?}: {what}\n{}\n{}", self.picture(), self.log())
         });
         matching().unwrap_or(first)
     }
@@ -311,21 +290,11 @@ impl<'net> Daemon<'net> {
     /// Waits until so many more pings of the target were sent; it must be in this state all the while.
     pub fn holds(&self, target: &str, state: State, pings: u32) -> Scrape {
         let enough = self.scrape().pings(target).unwrap_or_default() + u64::from(pings);
-        self.until(
-            &format!("{pings} more pings to {target}"),
-            after(pings + 2),
-            |scrape| {
-                let now = scrape.state(target);
-                assert_eq!(
-                    now,
-                    Some(state),
-                    "{target}\n{}\n{}",
-                    self.picture(),
-                    self.log()
-                );
-                scrape.pings(target) >= Some(enough)
-            },
-        )
+        self.until(&format!("{pings} more pings to {target}"), after(pings + 2), |scrape| {
+            let now = scrape.state(target);
+            assert_eq!(now, Some(state), "{target}\n{}\n{}", self.picture(), self.log());
+            scrape.pings(target) >= Some(enough)
+        })
     }
 
     /// Waits until it has logged a line that contains this, and returns the line.
@@ -352,10 +321,7 @@ impl<'net> Daemon<'net> {
     /// Returns the lines of its log that contain this.
     pub fn lines_with(&self, text: &str) -> Vec<String> {
         let log = self.process.stderr();
-        log.lines()
-            .filter(|line| line.contains(text))
-            .map(Into::into)
-            .collect()
+        log.lines().filter(|line| line.contains(text)).map(Into::into).collect()
     }
 
     /// Its log so far.

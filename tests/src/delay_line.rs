@@ -116,10 +116,7 @@ impl DelayLine {
         });
         // A socket does not see its own frames, so the replies leave by another one.
         let sender = send_when_due(Frames::open(fleet), replies, log.clone());
-        Self {
-            log,
-            _workers: [sender, receiver],
-        }
+        Self { log, _workers: [sender, receiver] }
     }
 
     /// Returns all pings so far, in the order of their arrival.
@@ -157,9 +154,7 @@ impl Log {
             elapsed: time.saturating_sub(self.pings.first().map_or(time, |first| first.time)),
             round: *round,
         };
-        let stamped = message.map_or(time, |ping| {
-            Duration::from_nanos(ping.time + clock_offset())
-        });
+        let stamped = message.map_or(time, |ping| Duration::from_nanos(ping.time + clock_offset()));
         let delay = link(arrival);
         // The directions differ, so that a reader cannot swap them or halve the round trip.
         let forward_delay = delay.filter(|_| echo.is_none()).map(|delay| delay / 4);
@@ -195,9 +190,7 @@ fn send_when_due(
     let mut queue = BTreeSet::<PlannedReply>::new();
     Worker::repeat(move || {
         let now = Duration::from_nanos(clock::realtime());
-        let wait = queue
-            .first()
-            .map_or(NAP, |(due, ..)| due.saturating_sub(now));
+        let wait = queue.first().map_or(NAP, |(due, ..)| due.saturating_sub(now));
         if !wait.is_zero() {
             queue.extend(replies.recv_timeout(wait.min(NAP)));
         } else if let Some((_, position, reply)) = queue.pop_first() {

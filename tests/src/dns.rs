@@ -46,9 +46,7 @@ impl Dns {
         let socket = namespace
             .enter(|| UdpSocket::bind((Ipv4Addr::LOCALHOST, 53)))
             .expect("nobody else listens in the namespace");
-        socket
-            .set_read_timeout(Some(NAP))
-            .expect("it is longer than nothing");
+        socket.set_read_timeout(Some(NAP)).expect("it is longer than nothing");
         let shared = Arc::<Shared>::default();
         let thread_shared = shared.clone();
         let dns = Self {
@@ -140,11 +138,7 @@ fn answer(query: &[u8], records: &HashMap<String, Ipv4Addr>) -> Option<Vec<u8>> 
         // The zone's SOA, whose last number is the negative TTL.
         _ => {
             let numbers = [1, 3600, 600, 86400, NEGATIVE_TTL].map(u32::to_be_bytes);
-            record(
-                6,
-                NEGATIVE_TTL,
-                &[&[0, 0][..], numbers.as_flattened()].concat(),
-            );
+            record(6, NEGATIVE_TTL, &[&[0, 0][..], numbers.as_flattened()].concat());
         }
     }
     Some(answer)
@@ -154,16 +148,8 @@ fn answer(query: &[u8], records: &HashMap<String, Ipv4Addr>) -> Option<Vec<u8>> 
 pub fn dnsmasq() -> Command {
     let mut dnsmasq = Command::new("dnsmasq");
     dnsmasq
-        .args([
-            "--keep-in-foreground",
-            "--conf-file=/dev/null",
-            "--pid-file",
-        ])
+        .args(["--keep-in-foreground", "--conf-file=/dev/null", "--pid-file"])
         .args(["--no-hosts", "--no-resolv", "--local=/example.org/"])
-        .args([
-            "--user=root",
-            "--bind-interfaces",
-            "--listen-address=127.0.0.2",
-        ]);
+        .args(["--user=root", "--bind-interfaces", "--listen-address=127.0.0.2"]);
     dnsmasq
 }

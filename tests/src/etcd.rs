@@ -59,12 +59,7 @@ impl<'net> Etcd<'net> {
             .args(["--name", &name])
             .arg("--data-dir")
             .arg(self.folder.path().join(&name))
-            .args([
-                "--listen-client-urls",
-                &client,
-                "--advertise-client-urls",
-                &client,
-            ])
+            .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
             .args(["--listen-peer-urls", &peer(server)])
             .args(["--initial-advertise-peer-urls", &peer(server)])
             .args(["--initial-cluster", &all.collect::<Vec<_>>().join(",")])
@@ -90,9 +85,7 @@ impl<'net> Etcd<'net> {
             let answer = http::get(self.namespace, Self::client(server), "/health");
             answer.is_ok_and(|answer| answer.status == 200)
         };
-        let running = (0..)
-            .zip(&self.servers)
-            .filter(|(_, process)| process.is_some());
+        let running = (0..).zip(&self.servers).filter(|(_, process)| process.is_some());
         for (server, process) in running {
             let log = || process.as_ref().map(Process::stderr);
             let ready = poll(START, || is_healthy(server).then_some(()));

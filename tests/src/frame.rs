@@ -111,12 +111,7 @@ impl Datagram {
                 frame.extend(octets(destination));
             }
         }
-        for word in [
-            self.source.port(),
-            self.destination.port(),
-            length,
-            self.checksum,
-        ] {
+        for word in [self.source.port(), self.destination.port(), length, self.checksum] {
             frame.extend(word.to_be_bytes());
         }
         frame.extend(&self.payload);
@@ -180,9 +175,8 @@ fn word(bytes: &[u8], at: usize) -> Option<u16> {
 
 /// Returns the one's complement sum of RFC 1071, with a sum to start from.
 pub(crate) fn fold(sum: u16, bytes: &[u8]) -> u16 {
-    let words = bytes
-        .chunks(2)
-        .map(|pair| u16::from_be_bytes([pair[0], *pair.get(1).unwrap_or(&0)]));
+    let words =
+        bytes.chunks(2).map(|pair| u16::from_be_bytes([pair[0], *pair.get(1).unwrap_or(&0)]));
     let mut sum = words.fold(u32::from(sum), |sum, word| sum + u32::from(word));
     while sum > 0xffff {
         sum = (sum & 0xffff) + (sum >> 16);
@@ -197,29 +191,18 @@ mod tests {
     /// The header of RFC 1071's most quoted worked example.
     #[test]
     fn checksum_matches_the_rfc() {
-        assert_eq!(
-            fold(0, &[0x00, 0x01, 0xf2, 0x03, 0xf4, 0xf5, 0xf6, 0xf7]),
-            0xddf2
-        );
+        assert_eq!(fold(0, &[0x00, 0x01, 0xf2, 0x03, 0xf4, 0xf5, 0xf6, 0xf7]), 0xddf2);
     }
 
     #[test]
     fn frame_round_trip() {
         let wrappings = [
             Wrapping::default(),
-            Wrapping {
-                vlans: vec![7],
-                options: true,
-            },
-            Wrapping {
-                vlans: vec![7, 8],
-                options: false,
-            },
+            Wrapping { vlans: vec![7], options: true },
+            Wrapping { vlans: vec![7, 8], options: false },
         ];
-        let pairs = [
-            ("198.18.0.1:1", "198.18.64.1:4862"),
-            ("[2001:db8::1]:1", "[2001:db8:2::1]:4862"),
-        ];
+        let pairs =
+            [("198.18.0.1:1", "198.18.64.1:4862"), ("[2001:db8::1]:1", "[2001:db8:2::1]:4862")];
         for (source, destination) in pairs {
             let mut datagram = Datagram {
                 source_mac: [1; 6],
@@ -232,10 +215,7 @@ mod tests {
             };
             datagram.checksum = datagram.right_checksum();
             for wrapping in &wrappings {
-                assert_eq!(
-                    Datagram::parse(&datagram.frame(wrapping)),
-                    Some(datagram.clone())
-                );
+                assert_eq!(Datagram::parse(&datagram.frame(wrapping)), Some(datagram.clone()));
             }
         }
     }

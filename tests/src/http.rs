@@ -21,11 +21,7 @@ pub fn get(namespace: &Namespace, at: SocketAddr, path: &str) -> io::Result<Resp
 
 /// Asks the server at `at`, outside of any namespace, for `path`.
 pub fn get_here(at: SocketAddr, path: &str) -> io::Result<Response> {
-    exchange(
-        TcpStream::connect_timeout(&at, TIMEOUT)?,
-        &format!("GET {path}"),
-        "",
-    )
+    exchange(TcpStream::connect_timeout(&at, TIMEOUT)?, &format!("GET {path}"), "")
 }
 
 /// Posts this body to `path`.
@@ -50,22 +46,14 @@ fn request(
     path: &str,
     body: &str,
 ) -> io::Result<Response> {
-    exchange(
-        http::connect(namespace.shared(), at)?,
-        &format!("{method} {path}"),
-        body,
-    )
+    exchange(http::connect(namespace.shared(), at)?, &format!("{method} {path}"), body)
 }
 
 fn exchange(stream: TcpStream, line: &str, body: &str) -> io::Result<Response> {
     let mut response = http::request(stream, line, "", body)?;
     let mut body = String::new();
     response.body.read_to_string(&mut body)?;
-    Ok(Response {
-        status: response.status,
-        headers: response.headers,
-        body,
-    })
+    Ok(Response { status: response.status, headers: response.headers, body })
 }
 
 /// Listens at `at` inside `namespace`, and passes each connection to `answer`. The port is closed when the result is dropped.
@@ -76,9 +64,7 @@ pub fn serve(
 ) -> Worker {
     let listener = namespace.enter(|| TcpListener::bind(at));
     let listener = listener.unwrap_or_else(|error| panic!("{at}: {error}"));
-    listener
-        .set_nonblocking(true)
-        .expect("a socket can be that");
+    listener.set_nonblocking(true).expect("a socket can be that");
     Worker::repeat(move || match listener.accept() {
         Ok((stream, _)) => answer(stream),
         Err(_) => thread::sleep(Duration::from_millis(5)),

@@ -47,11 +47,7 @@ impl IcmpMessage {
     pub fn reply(&self) -> Self {
         let mut bytes = self.bytes.clone();
         bytes[0] = 0;
-        Self {
-            source: self.destination,
-            destination: self.source,
-            bytes,
-        }
+        Self { source: self.destination, destination: self.source, bytes }
     }
 
     /// Returns the same message after a change of its payload, its length or its identifier.
@@ -89,15 +85,10 @@ impl EchoHosts {
     ) -> Self {
         namespace.sysctl("net/ipv4/icmp_echo_ignore_all", "1");
         let socket = namespace.enter(open).expect("root may open a raw socket");
-        let shared = Arc::new(Shared {
-            replies: Mutex::new(Box::new(replies)),
-            requests: Mutex::default(),
-        });
+        let shared =
+            Arc::new(Shared { replies: Mutex::new(Box::new(replies)), requests: Mutex::default() });
         let thread_shared = shared.clone();
-        Self {
-            shared,
-            _worker: Worker::repeat(move || thread_shared.serve(&socket)),
-        }
+        Self { shared, _worker: Worker::repeat(move || thread_shared.serve(&socket)) }
     }
 
     /// Replies like this from now on.

@@ -95,11 +95,7 @@ impl Junk {
             Self::ForgedStamp => payload.truncate(44),
             _ => {}
         }
-        let port = if is_beat {
-            BEAT_PORT
-        } else {
-            PING_PORT + number as u16 % 32
-        };
+        let port = if is_beat { BEAT_PORT } else { PING_PORT + number as u16 % 32 };
         let mut datagram = Datagram {
             source_mac,
             destination_mac,
@@ -169,10 +165,7 @@ impl Flood {
                 count.fetch_add(wire.send_all(batch) as u64, Relaxed);
             }
         };
-        Self {
-            sent,
-            _worker: Worker::repeat(send),
-        }
+        Self { sent, _worker: Worker::repeat(send) }
     }
 
     /// Returns how many frames it has sent so far.

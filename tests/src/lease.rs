@@ -23,12 +23,7 @@ impl Lease {
         let signal = unsafe { libc::fcntl(file.as_raw_fd(), F_SETSIG, libc::SIGURG) };
         // SAFETY: as above.
         let lease = unsafe { libc::fcntl(file.as_raw_fd(), libc::F_SETLEASE, libc::F_WRLCK) };
-        assert_eq!(
-            (signal, lease),
-            (0, 0),
-            "{}",
-            std::io::Error::last_os_error()
-        );
+        assert_eq!((signal, lease), (0, 0), "{}", std::io::Error::last_os_error());
         Self(file)
     }
 

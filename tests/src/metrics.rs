@@ -22,9 +22,7 @@ impl State {
     pub fn of(number: u64) -> Option<Self> {
         use State::{Critical, Dead, Overloaded, Pending, Unknown, Up, Zombie};
         let states = [Pending, Up, Overloaded, Critical, Dead, Zombie, Unknown];
-        states
-            .into_iter()
-            .find(|&state| u64::from(state as u8) == number)
+        states.into_iter().find(|&state| u64::from(state as u8) == number)
     }
 }
 
@@ -47,9 +45,7 @@ impl Scrape {
     /// Returns a label of `heartprobe_engine_info` for the wire.
     pub fn engine(&self, label: &str) -> Option<&str> {
         let of_wire = &[("interface", crate::net::WIRE)];
-        self.all("heartprobe_engine_info", of_wire)
-            .next()?
-            .label(label)
+        self.all("heartprobe_engine_info", of_wire).next()?.label(label)
     }
 
     /// Reads the answer to a scrape; `None` if the monitor is still starting.
@@ -64,9 +60,7 @@ impl Scrape {
             let labels = sample.labels.iter();
             samples.push(Sample {
                 name: sample.name.into(),
-                labels: labels
-                    .map(|(name, value)| ((*name).into(), value.to_string()))
-                    .collect(),
+                labels: labels.map(|(name, value)| ((*name).into(), value.to_string())).collect(),
                 value: sample.value,
             });
             Some(())
@@ -83,9 +77,7 @@ impl Scrape {
     ) -> impl Iterator<Item = &'a Sample> {
         self.0.iter().filter(move |sample| {
             sample.name == name
-                && labels
-                    .iter()
-                    .all(|&(label, value)| sample.label(label) == Some(value))
+                && labels.iter().all(|&(label, value)| sample.label(label) == Some(value))
         })
     }
 
@@ -100,10 +92,7 @@ impl Scrape {
     pub fn metric(&self, name: &str, labels: &[(&str, &str)]) -> Option<f64> {
         let mut found = self.all(name, labels);
         let value = found.next()?.value;
-        assert!(
-            found.next().is_none(),
-            "{name}{labels:?} is more than one sample"
-        );
+        assert!(found.next().is_none(), "{name}{labels:?} is more than one sample");
         Some(value)
     }
 
@@ -114,9 +103,7 @@ impl Scrape {
 
     /// Returns the sum of all samples of a metric that counts.
     pub fn sum(&self, name: &str, labels: &[(&str, &str)]) -> u64 {
-        self.all(name, labels)
-            .map(|sample| sample.value as u64)
-            .sum()
+        self.all(name, labels).map(|sample| sample.value as u64).sum()
     }
 }
 
@@ -167,10 +154,7 @@ impl Scrape {
 impl Sample {
     /// Returns the value of a label.
     pub fn label(&self, name: &str) -> Option<&str> {
-        self.labels
-            .iter()
-            .find(|(label, _)| label == name)
-            .map(|(_, value)| value.as_str())
+        self.labels.iter().find(|(label, _)| label == name).map(|(_, value)| value.as_str())
     }
 }
 

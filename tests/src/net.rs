@@ -35,10 +35,7 @@ impl Net {
         reason = "it makes namespaces: not a value that something defaults to"
     )]
     pub fn new() -> Self {
-        let net = Self {
-            monitor: Namespace::new(),
-            fleet: Namespace::new(),
-        };
+        let net = Self { monitor: Namespace::new(), fleet: Namespace::new() };
         net.plug();
         // What comes for these addresses is for raw sockets to see: the fleet's kernel must not answer for them.
         net.fleet.ip("route add blackhole 198.18.64.0/18");
@@ -56,8 +53,7 @@ impl Net {
     pub fn reject_pings(&self, rejects: bool) {
         let limit = "net/ipv4/icmp_msgs_per_sec";
         if self.fleet.has_sysctl(limit) {
-            self.fleet
-                .sysctl(limit, if rejects { "10000" } else { "0" });
+            self.fleet.sysctl(limit, if rejects { "10000" } else { "0" });
         }
     }
 
@@ -82,15 +78,12 @@ impl Net {
     /// Gives the monitor its way to the fleet, which it loses when its end of the wire goes down.
     pub fn route(&self) {
         // With IPv6 the address is lost, too.
-        self.monitor
-            .ip(&format!("addr replace 2001:db8::1/64 dev {WIRE} nodad"));
+        self.monitor.ip(&format!("addr replace 2001:db8::1/64 dev {WIRE} nodad"));
         for prefix in ["198.19.0.0/16", "198.18.64.0/18"] {
-            self.monitor
-                .ip(&format!("route replace {prefix} via 198.18.0.2"));
+            self.monitor.ip(&format!("route replace {prefix} via 198.18.0.2"));
         }
         for prefix in ["2001:db8:1::/48", "2001:db8:2::/48"] {
-            self.monitor
-                .ip(&format!("-6 route replace {prefix} via 2001:db8::2"));
+            self.monitor.ip(&format!("-6 route replace {prefix} via 2001:db8::2"));
         }
     }
 
@@ -103,8 +96,7 @@ impl Net {
         fleet.ip(&format!("addr add 198.18.{number}.2/24 dev {of}"));
         monitor.ip(&format!("route add 198.18.0.0/15 via 198.18.{number}.2"));
         fleet.sysctl("net/ipv4/ip_forward", "1");
-        self.monitor
-            .ip("route replace 198.18.0.0/18 via 198.18.0.2");
+        self.monitor.ip("route replace 198.18.0.0/18 via 198.18.0.2");
         monitor
     }
 
@@ -120,9 +112,7 @@ impl Net {
             last.sysctl("net/ipv4/ip_forward", "1");
             next.ip(&format!("route add 198.18.0.0/24 via 198.18.{link}.1"));
             for further in link + 1..=102 {
-                last.ip(&format!(
-                    "route add 198.18.{further}.0/24 via 198.18.{link}.2"
-                ));
+                last.ip(&format!("route add 198.18.{further}.0/24 via 198.18.{link}.2"));
             }
             last = next.clone();
             next
@@ -179,16 +169,12 @@ impl Namespace {
 
     /// Runs `work` on a thread inside the namespace. Sockets that it opens and processes that it starts stay there.
     pub fn enter<R: Send>(&self, work: impl FnOnce() -> R + Send) -> R {
-        self.0
-            .enter(|| Ok(work()))
-            .expect("root may enter the namespace")
+        self.0.enter(|| Ok(work())).expect("root may enter the namespace")
     }
 
     /// Runs `ip` with these arguments inside the namespace; they are split at white space.
     pub fn ip(&self, arguments: &str) -> String {
-        self.0
-            .ip(arguments)
-            .unwrap_or_else(|error| panic!("{error}"))
+        self.0.ip(arguments).unwrap_or_else(|error| panic!("{error}"))
     }
 
     /// Sets a parameter of the namespace's network stack, named by its path.
@@ -208,9 +194,7 @@ impl Namespace {
 }
 
 fn run(command: &mut Command) -> String {
-    let output = command
-        .output()
-        .unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
     assert!(
         output.status.success(),
         "{command:?}: {}: {}",

@@ -52,18 +52,13 @@ impl Frames {
         let mut control = [MaybeUninit::zeroed(); 256];
         let (length, used) = {
             let mut buffers = [MaybeUninitSlice::new(&mut buffer)];
-            let mut header = MsgHdrMut::new()
-                .with_buffers(&mut buffers)
-                .with_control(&mut control);
+            let mut header = MsgHdrMut::new().with_buffers(&mut buffers).with_control(&mut control);
             let length = self.0.recvmsg(&mut header, 0).ok()?;
             (length, header.control_len())
         };
         let initialised = |bytes: &[MaybeUninit<u8>]| -> Vec<u8> {
             // SAFETY: every byte was zeroed above, at least.
-            bytes
-                .iter()
-                .map(|byte| unsafe { byte.assume_init() })
-                .collect()
+            bytes.iter().map(|byte| unsafe { byte.assume_init() }).collect()
         };
         let mut frame = Frame {
             bytes: initialised(&buffer[..length]),
@@ -150,11 +145,7 @@ fn set(socket: &Socket, level: i32, option: i32) -> io::Result<()> {
             size_of_val(&on) as libc::socklen_t,
         )
     };
-    if result == 0 {
-        Ok(())
-    } else {
-        Err(io::Error::last_os_error())
-    }
+    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
 /// Level, type and data of each control message (`cmsg(3)`).
@@ -170,9 +161,7 @@ fn control_messages(mut control: &[u8]) -> Vec<(i32, i32, Vec<u8>)> {
             break;
         };
         messages.push((number(level), number(kind), data.to_vec()));
-        control = control
-            .get(length.next_multiple_of(size_of::<usize>())..)
-            .unwrap_or_default();
+        control = control.get(length.next_multiple_of(size_of::<usize>())..).unwrap_or_default();
     }
     messages
 }

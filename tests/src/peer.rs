@@ -53,21 +53,14 @@ impl Host {
     pub fn with_key(namespace: &Namespace, address: &str, key: Key) -> Self {
         let ip: IpAddr = address.parse().expect("an IP address");
         let at = SocketAddr::new(ip, REFLECTOR_PORT);
-        let mut sockets = namespace
-            .enter(|| Sockets::new(at))
-            .unwrap_or_else(|error| panic!("{at}: {error}"));
-        let shared = Arc::new(Shared {
-            behaviour: Mutex::new(answer()),
-            pings: AtomicU64::new(0),
-        });
+        let mut sockets =
+            namespace.enter(|| Sockets::new(at)).unwrap_or_else(|error| panic!("{at}: {error}"));
+        let shared = Arc::new(Shared { behaviour: Mutex::new(answer()), pings: AtomicU64::new(0) });
         let thread_shared = shared.clone();
         // Strangers' sockets are opened when a behaviour first needs them: the thread has to be born in the namespace.
         let mut waiting = Vec::new();
         let turn = move || thread_shared.serve(at, key, &mut sockets, &mut waiting);
-        Self {
-            shared,
-            _worker: namespace.enter(|| Worker::repeat(turn)),
-        }
+        Self { shared, _worker: namespace.enter(|| Worker::repeat(turn)) }
     }
 
     /// From now on the host behaves like this.
@@ -95,10 +88,7 @@ impl Shared {
             // As on a real network, a reply that does not get through is lost.
             let _ = sockets.send(&reply, to);
         }
-        let due = waiting
-            .iter()
-            .map(|(due, ..)| due.saturating_duration_since(now))
-            .min();
+        let due = waiting.iter().map(|(due, ..)| due.saturating_duration_since(now)).min();
         let Some((packet, from)) = sockets.receive(due.unwrap_or(NAP).min(NAP)) else {
             return;
         };
@@ -114,21 +104,14 @@ impl Shared {
 
 impl std::fmt::Debug for Shared {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Shared")
-            .field("pings", &self.pings)
-            .finish_non_exhaustive()
+        f.debug_struct("Shared").field("pings", &self.pings).finish_non_exhaustive()
     }
 }
 
 fn ping(packet: &Packet, key: Key, at: SocketAddr, from: SocketAddr) -> Option<Ping> {
     let message = packet.message().ok()?;
     let ours = packet.signed_by(&key) && message.kind == Kind::Ping;
-    ours.then_some(Ping {
-        message,
-        key,
-        at,
-        from,
-    })
+    ours.then_some(Ping { message, key, at, from })
 }
 
 /// The host's socket, and those that it answers from in others' names.
@@ -139,10 +122,7 @@ struct Sockets {
 
 impl Sockets {
     fn new(at: SocketAddr) -> io::Result<Self> {
-        Ok(Self {
-            own: UdpSocket::bind(at)?,
-            others: HashMap::new(),
-        })
+        Ok(Self { own: UdpSocket::bind(at)?, others: HashMap::new() })
     }
 
     fn receive(&self, within: Duration) -> Option<(Packet, SocketAddr)> {

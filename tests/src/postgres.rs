@@ -40,41 +40,26 @@ fn program(name: &str) -> Command {
     let path = env::var_os("PATH").unwrap_or_default();
     let server =
         env::split_paths(&path).find_map(|folder| folder.join("postgres").canonicalize().ok());
-    Command::new(
-        server
-            .expect("cargo xtask setup has linked postgres")
-            .with_file_name(name),
-    )
+    Command::new(server.expect("cargo xtask setup has linked postgres").with_file_name(name))
 }
 
 fn output(command: &mut Command) -> Result<String, String> {
     let output = command.output().expect("PostgreSQL is installed");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end().to_owned();
-    if output.status.success() {
-        Ok(text(&output.stdout))
-    } else {
-        Err(text(&output.stderr))
-    }
+    if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
 }
 
 impl<'net> Postgres<'net> {
     /// Starts a new server at an address of a namespace.
     pub fn start(namespace: &'net Namespace, address: &'static str) -> Self {
         let folder = tempfile::tempdir().expect("a folder for its data");
-        let mut postgres = Self {
-            namespace,
-            address,
-            server: None,
-            folder,
-        };
+        let mut postgres = Self { namespace, address, server: None, folder };
         chown(postgres.folder.path(), Some(NOBODY), Some(NOBODY)).expect("tests run as root");
         let mut create = postgres.as_nobody("initdb");
         output(create.args(["--no-sync", "--locale=C", "--username=postgres", "data"]))
             .expect("initdb works");
-        postgres.write(
-            "data/pg_hba.conf",
-            "local all all trust\nhostssl all all all scram-sha-256\n",
-        );
+        postgres
+            .write("data/pg_hba.conf", "local all all trust\nhostssl all all all scram-sha-256\n");
         postgres.write("data/server.crt", VALID);
         postgres.write("data/server.key", VALID);
         postgres.write("password", "sesame\n");
@@ -104,10 +89,7 @@ impl<'net> Postgres<'net> {
 
     fn as_nobody(&self, name: &str) -> Command {
         let mut command = program(name);
-        command
-            .uid(NOBODY)
-            .gid(NOBODY)
-            .current_dir(self.folder.path());
+        command.uid(NOBODY).gid(NOBODY).current_dir(self.folder.path());
         command
     }
 
@@ -134,17 +116,9 @@ impl<'net> Postgres<'net> {
             .arg(self.folder.path());
         command.args(settings.iter().flat_map(|setting| ["-c", setting]));
         let server = Process::start(self.namespace, &mut command);
-        let ready = poll(WITHIN, || {
-            server
-                .stderr()
-                .contains("ready to accept connections")
-                .then_some(())
-        });
-        assert!(
-            ready.is_some(),
-            "PostgreSQL is not ready\n{}",
-            server.stderr()
-        );
+        let ready =
+            poll(WITHIN, || server.stderr().contains("ready to accept connections").then_some(()));
+        assert!(ready.is_some(), "PostgreSQL is not ready\n{}", server.stderr());
         self.server = Some(server);
     }
 
@@ -172,10 +146,7 @@ impl<'net> Postgres<'net> {
     /// # Errors
     /// What the server says.
     pub fn read(&self, sql: &str) -> Result<String, String> {
-        output(
-            self.psql("heartprobe_reader", "heartprobe")
-                .args(["--command", sql]),
-        )
+        output(self.psql("heartprobe_reader", "heartprobe").args(["--command", sql]))
     }
 
     /// Makes a backup of the archive.
@@ -190,26 +161,15 @@ impl<'net> Postgres<'net> {
 
     fn use_backup(&self, tool: &str, options: &[&str]) {
         let mut command = program(tool);
-        command.args([
-            "--username=postgres",
-            "--dbname=heartprobe",
-            "--port=5432",
-            "--host",
-        ]);
-        command
-            .arg(self.folder.path())
-            .args(options)
-            .arg(self.path("backup"));
+        command.args(["--username=postgres", "--dbname=heartprobe", "--port=5432", "--host"]);
+        command.arg(self.folder.path()).args(options).arg(self.path("backup"));
         output(&mut command).unwrap_or_else(|error| panic!("{error}"));
     }
 
     /// Runs statements as the owner of the archive, and returns the same. Panics if that fails.
     pub fn change(&self, sql: &str) -> String {
-        output(
-            self.psql("heartprobe", "heartprobe")
-                .args(["--command", sql]),
-        )
-        .unwrap_or_else(|error| panic!("{error}"))
+        output(self.psql("heartprobe", "heartprobe").args(["--command", sql]))
+            .unwrap_or_else(|error| panic!("{error}"))
     }
 }
 

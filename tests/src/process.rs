@@ -146,10 +146,7 @@ impl Lines {
         thread::spawn(move || {
             let mut from = BufReader::new(pipe);
             let mut line = Vec::new();
-            while from
-                .read_until(b'\n', &mut line)
-                .is_ok_and(|length| length > 0)
-            {
+            while from.read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
                 locked(&to.0).push_str(&String::from_utf8_lossy(&line));
                 line.clear();
             }

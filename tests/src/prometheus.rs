@@ -68,11 +68,7 @@ impl<'net> Prometheus<'net> {
             .arg("--rules.alert.resend-delay=2s")
             .arg(format!("--web.listen-address={}", Self::web()));
         let process = Process::start(namespace, &mut command);
-        Self {
-            namespace,
-            process,
-            _folder: folder,
-        }
+        Self { namespace, process, _folder: folder }
     }
 
     fn web() -> SocketAddr {
@@ -82,9 +78,7 @@ impl<'net> Prometheus<'net> {
     /// Returns the targets that it scrapes, as its API gives them.
     pub fn targets(&self) -> Vec<Value> {
         let page = http::get(self.namespace, Self::web(), "/api/v1/targets?state=active");
-        let answer = page
-            .ok()
-            .and_then(|page| serde_json::from_str::<Value>(&page.body).ok());
+        let answer = page.ok().and_then(|page| serde_json::from_str::<Value>(&page.body).ok());
         let targets = answer.map(|mut answer| answer["data"]["activeTargets"].take());
         match targets {
             Some(Value::Array(targets)) => targets,
@@ -125,21 +119,14 @@ impl<'net> Prometheus<'net> {
     /// Returns the values that a query gives; none while Prometheus does not stand yet.
     pub fn query(&self, query: &str) -> Vec<String> {
         let results = self.ask(query).unwrap_or_default();
-        results
-            .iter()
-            .filter_map(|result| Some(result["value"][1].as_str()?.to_owned()))
-            .collect()
+        results.iter().filter_map(|result| Some(result["value"][1].as_str()?.to_owned())).collect()
     }
 
     /// Waits until a query gives these values.
     pub fn until(&self, query: &str, values: &[&str]) {
         let seen = || self.query(query);
         poll(SCRAPED, || (seen() == values).then_some(())).unwrap_or_else(|| {
-            panic!(
-                "{query}: {:?} in place of {values:?}\n{}",
-                seen(),
-                self.log()
-            )
+            panic!("{query}: {:?} in place of {values:?}\n{}", seen(), self.log())
         });
     }
 
@@ -161,13 +148,8 @@ pub fn jobs_for_large_fleets() -> String {
         fs::read_to_string(repository("docs/reference/metrics.md")).expect("the page exists");
     let block = page.split_once("```yaml\nscrape_configs:\n");
     let block = block.and_then(|(_, rest)| rest.split_once("```"));
-    let lines = block
-        .expect("the page has the jobs")
-        .0
-        .split_inclusive('\n');
-    lines
-        .filter(|line| !line.contains("scrape_interval"))
-        .collect()
+    let lines = block.expect("the page has the jobs").0.split_inclusive('\n');
+    lines.filter(|line| !line.contains("scrape_interval")).collect()
 }
 
 /// Starts Alertmanager on 127.0.0.1:9093, with this configuration and its data in `folder`.

@@ -39,12 +39,7 @@ pub const FRA: &str = "198.19.0.0/20";
 impl<'net> Racks<'net> {
     /// Starts up to 45 racks of up to 200 hosts.
     pub fn start(net: &'net Net, racks: u32, hosts_per_rack: u32) -> Self {
-        Self {
-            net,
-            count: racks,
-            hosts_per_rack,
-            _reflector: reflect(&net.fleet),
-        }
+        Self { net, count: racks, hosts_per_rack, _reflector: reflect(&net.fleet) }
     }
 
     /// Writes a list for each role into `folder`, and returns the part of the configuration that probes the fleet.
@@ -86,9 +81,7 @@ impl<'net> Racks<'net> {
 
     /// Silences an address or a prefix.
     pub fn kill(&self, hosts: &str) {
-        self.net
-            .fleet
-            .ip(&format!("route add blackhole {hosts} table local"));
+        self.net.fleet.ip(&format!("route add blackhole {hosts} table local"));
     }
 
     /// Drops at random so many percent of the packets from the monitor that match, such as `ip daddr 198.19.0.0/24`. Needs `nft`.
@@ -108,8 +101,6 @@ impl<'net> Racks<'net> {
 
     /// Undoes [`Racks::kill`].
     pub fn revive(&self, hosts: &str) {
-        self.net
-            .fleet
-            .ip(&format!("route del blackhole {hosts} table local"));
+        self.net.fleet.ip(&format!("route del blackhole {hosts} table local"));
     }
 }

@@ -70,37 +70,23 @@ impl Responder {
             }
             locked(&seen).push(ping);
         };
-        Self {
-            captured,
-            _worker: Worker::repeat(turn),
-        }
+        Self { captured, _worker: Worker::repeat(turn) }
     }
 
     /// Returns the pings seen so far, as soon as there are so many; panics if they have not come in time.
     pub fn pings(&self, at_least: usize, within: Duration) -> Vec<Captured> {
         let seen = || locked(&self.captured).clone();
-        poll(within, || {
-            Some(seen()).filter(|pings| pings.len() >= at_least)
-        })
-        .unwrap_or_else(|| panic!("{} pings in {within:?}, not {at_least}", seen().len()))
+        poll(within, || Some(seen()).filter(|pings| pings.len() >= at_least))
+            .unwrap_or_else(|| panic!("{} pings in {within:?}, not {at_least}", seen().len()))
     }
 }
 
 impl Captured {
     fn pong(&self) -> Datagram {
-        let Datagram {
-            source,
-            destination,
-            ..
-        } = self.datagram;
-        let ping = Ping {
-            message: self.message,
-            key: Key::default(),
-            at: destination,
-            from: source,
-        };
-        self.datagram
-            .answer(ping.pong().encode(&Key::default()).to_bytes().to_vec())
+        let Datagram { source, destination, .. } = self.datagram;
+        let ping =
+            Ping { message: self.message, key: Key::default(), at: destination, from: source };
+        self.datagram.answer(ping.pong().encode(&Key::default()).to_bytes().to_vec())
     }
 }
 

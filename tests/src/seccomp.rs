@@ -9,11 +9,7 @@ use libc::{
 
 /// Offsets in `struct seccomp_data`: the system call, and the lower half of its first argument.
 const CALL: u32 = 0;
-const FIRST: u32 = if cfg!(target_endian = "little") {
-    16
-} else {
-    20
-};
+const FIRST: u32 = if cfg!(target_endian = "little") { 16 } else { 20 };
 
 /// What the kernel does instead of a system call.
 #[derive(Clone, Copy, Debug)]
@@ -44,10 +40,7 @@ pub fn deny(program: &mut Command, call: libc::c_long, first: libc::c_int, inste
         answer(SECCOMP_RET_ALLOW),
     ];
     let install = move || {
-        let program = sock_fprog {
-            len: filters.len() as u16,
-            filter: filters.as_ptr().cast_mut(),
-        };
+        let program = sock_fprog { len: filters.len() as u16, filter: filters.as_ptr().cast_mut() };
         let mode = libc::SECCOMP_SET_MODE_FILTER;
         // SAFETY: the program is valid as long as the call, which copies it.
         let listener = unsafe { libc::syscall(libc::SYS_seccomp, mode, flags, &program) };
@@ -61,10 +54,5 @@ pub fn deny(program: &mut Command, call: libc::c_long, first: libc::c_int, inste
 }
 
 fn filter(code: u32, otherwise: u8, value: u32) -> sock_filter {
-    sock_filter {
-        code: code as u16,
-        jt: 0,
-        jf: otherwise,
-        k: value,
-    }
+    sock_filter { code: code as u16, jt: 0, jf: otherwise, k: value }
 }

@@ -82,11 +82,7 @@ impl Server {
                 }
             })
         };
-        Self {
-            threads: (0..THREADS).map(start).collect(),
-            listener,
-            shared,
-        }
+        Self { threads: (0..THREADS).map(start).collect(), listener, shared }
     }
 
     /// Answers so from now on.
@@ -109,9 +105,7 @@ impl Drop for Server {
     fn drop(&mut self) {
         // It ends `accept`.
         let _ = SockRef::from(&*self.listener).shutdown(Shutdown::Both);
-        self.threads
-            .drain(..)
-            .for_each(|thread| drop(thread.join()));
+        self.threads.drain(..).for_each(|thread| drop(thread.join()));
     }
 }
 
@@ -121,11 +115,7 @@ fn tls(identity: &str) -> Arc<ServerConfig> {
     let key = PrivateKeyDer::from_pem_slice(identity.as_bytes()).expect("a key");
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
-        .and_then(|config| {
-            config
-                .with_no_client_auth()
-                .with_single_cert(vec![certificate], key)
-        });
+        .and_then(|config| config.with_no_client_auth().with_single_cert(vec![certificate], key));
     Arc::new(config.expect("they belong together"))
 }
 
@@ -157,10 +147,7 @@ fn answer(
     };
     let answer = {
         let mut shared = shared.lock().expect("no thread panics");
-        shared.last = Some((
-            source,
-            String::from_utf8_lossy(&buffer[..length]).into_owned(),
-        ));
+        shared.last = Some((source, String::from_utf8_lossy(&buffer[..length]).into_owned()));
         shared.answer
     };
     let status = match answer {

@@ -159,10 +159,7 @@ impl Service {
             wrong: AtomicU64::new(0),
         });
         let (thread_shared, mut due) = (shared.clone(), Instant::now());
-        Sender {
-            shared,
-            _worker: Worker::repeat(move || thread_shared.serve(&mut due)),
-        }
+        Sender { shared, _worker: Worker::repeat(move || thread_shared.serve(&mut due)) }
     }
 }
 
@@ -297,10 +294,7 @@ impl Shared {
 
 impl Beats {
     fn make(&mut self) -> Message {
-        let message = Message {
-            time: monotonic(),
-            ..self.next
-        };
+        let message = Message { time: monotonic(), ..self.next };
         self.next.seq += 1;
         message
     }
@@ -341,15 +335,8 @@ impl Scrape {
 }
 
 /// What may become of a beat.
-pub const FATES: [&str; 7] = [
-    "ok",
-    "duplicate",
-    "stale",
-    "forged",
-    "malformed",
-    "stranger",
-    "rival",
-];
+pub const FATES: [&str; 7] =
+    ["ok", "duplicate", "stale", "forged", "malformed", "stranger", "rival"];
 
 impl Daemon<'_> {
     /// Waits until a service is in this state.
@@ -361,9 +348,7 @@ impl Daemon<'_> {
         within: Duration,
     ) -> Scrape {
         let what = format!("{service} of {target} is {state:?}");
-        self.until(&what, within, |scrape| {
-            scrape.service_state(target, service) == Some(state)
-        })
+        self.until(&what, within, |scrape| scrape.service_state(target, service) == Some(state))
     }
 }
 
@@ -377,15 +362,10 @@ mod tests {
     fn beats_and_acks_are_received() {
         require_root!();
         let net = Net::new();
-        for (host, monitor) in [
-            ("198.19.0.1", "198.18.0.1"),
-            ("2001:db8:1::1", "2001:db8::1"),
-        ] {
+        for (host, monitor) in [("198.19.0.1", "198.18.0.1"), ("2001:db8:1::1", "2001:db8::1")] {
             let at = SocketAddr::new(monitor.parse().unwrap(), BEAT_PORT);
             let socket = net.monitor.enter(|| UdpSocket::bind(at)).unwrap();
-            socket
-                .set_read_timeout(Some(Duration::from_secs(5)))
-                .unwrap();
+            socket.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
             let receive = || {
                 let mut buffer = [0; 256];
                 let (length, from) = socket.recv_from(&mut buffer).unwrap();
@@ -399,10 +379,7 @@ mod tests {
                 let beat = packet.message().unwrap();
                 assert!(packet.signed_by(&Key::default()) && beat.wants_ack());
                 assert_eq!((beat.kind, beat.seq, beat.session), (Kind::Beat, seq, 100));
-                assert_eq!(
-                    (beat.received, beat.sent),
-                    (identity(host), identity("web"))
-                );
+                assert_eq!((beat.received, beat.sent), (identity(host), identity("web")));
                 let other = Key::from_bytes([1; 16]);
                 for packet in [
                     beat.ack().encode(&Key::default()),

@@ -67,20 +67,14 @@ impl Shop {
     /// Starts everything. Each balancer gets the plan's requests.
     pub fn start(plan: &ShopPlan, balancers: &[Balancer]) -> Self {
         let (lan, files) = (Namespace::new(), Arc::new(Files::new()));
-        lan.ip(&format!(
-            "link add {SWITCH} up address 02:00:00:00:00:01 type bridge"
-        ));
+        lan.ip(&format!("link add {SWITCH} up address 02:00:00:00:00:01 type bridge"));
         lan.ip(&format!("addr add 192.0.2.1/24 dev {SWITCH}"));
         let monitor_machine = plug_in(&lan, "mon-1", MONITOR);
         let log_server =
             (plan.ships_logs).then(|| http::serve(&lan, ([192, 0, 2, 1], LOG_PORT).into(), drop));
         let hosts = plan.hosts().iter();
-        let hosts = hosts
-            .map(|name| WebHost::start(name, &lan, &files, plan))
-            .collect();
-        let rack_switch = plan
-            .has_rack
-            .then(|| plug_in(&lan, "switch-b", RACK_SWITCH));
+        let hosts = hosts.map(|name| WebHost::start(name, &lan, &files, plan)).collect();
+        let rack_switch = plan.has_rack.then(|| plug_in(&lan, "switch-b", RACK_SWITCH));
         let nginx = guide::block("actions", "template: nginx").replace("actions:\n", "");
         files.write("heartprobe.yml", &(plan.config() + &nginx + PAGER));
         let mut shop = Self {
@@ -95,12 +89,8 @@ impl Shop {
             files,
         };
         shop.restart_monitor();
-        shop.until("the rules run", |shop| {
-            shop.files.path("upstreams.conf").exists()
-        });
-        let started = balancers
-            .iter()
-            .map(|balancer| balancer.start(&lan, &shop.files, plan));
+        shop.until("the rules run", |shop| shop.files.path("upstreams.conf").exists());
+        let started = balancers.iter().map(|balancer| balancer.start(&lan, &shop.files, plan));
         shop.workers.extend(started);
         thread::sleep(WARM_UP);
         shop.until("all services are up", |shop| {
@@ -152,18 +142,13 @@ impl Shop {
 
     /// Returns the monitor's log.
     pub fn log(&self) -> String {
-        self.monitor
-            .as_ref()
-            .map(Process::stderr)
-            .unwrap_or_default()
+        self.monitor.as_ref().map(Process::stderr).unwrap_or_default()
     }
 
     /// Runs a script on the monitor's machine, and returns its output.
     pub fn run_on_monitor(&self, script: &str) -> String {
         let mut shell = self.files.command("sh");
-        let output = self
-            .monitor_machine
-            .enter(|| shell.args(["-c", script]).output());
+        let output = self.monitor_machine.enter(|| shell.args(["-c", script]).output());
         let output = output.expect("sh runs");
         assert!(output.status.success(), "{script}: {output:?}");
         String::from_utf8_lossy(&output.stdout).into_owned()
@@ -213,11 +198,7 @@ impl Shop {
 
     /// Returns the summary of each page.
     pub fn pages(&self) -> Vec<String> {
-        self.files
-            .read("pages")
-            .lines()
-            .map(str::to_owned)
-            .collect()
+        self.files.read("pages").lines().map(str::to_owned).collect()
     }
 
     /// Stops the clients, and returns the count of each balancer.

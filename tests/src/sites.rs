@@ -36,10 +36,7 @@ const fn site_of(rack: usize) -> usize {
 
 /// Returns the prefix of a site.
 pub fn site(name: &str) -> String {
-    format!(
-        "10.{}.0.0/16",
-        SITES.iter().position(|site| *site == name).expect("a site")
-    )
+    format!("10.{}.0.0/16", SITES.iter().position(|site| *site == name).expect("a site"))
 }
 
 /// Returns the prefix of a rack.
@@ -78,13 +75,8 @@ impl<'net> Sites<'net> {
         let routers: Vec<_> = routers
             .map(|(number, name)| hang(&net.fleet, name, &format!("172.16.{number}"), &site(name)))
             .collect();
-        let mut sites = Self {
-            agents: Vec::new(),
-            racks: Vec::new(),
-            routers,
-            net,
-            folder: folder(),
-        };
+        let mut sites =
+            Self { agents: Vec::new(), racks: Vec::new(), routers, net, folder: folder() };
         write_key(sites.folder.path());
         for number in 1..=SITES.len() * RACKS_OF_SITE {
             let namespace = hang(

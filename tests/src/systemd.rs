@@ -19,13 +19,8 @@ impl Notices {
         let socket = UnixDatagram::bind(&path).expect("a socket in a new folder");
         let patience = Some(Duration::from_secs(30));
         socket.set_read_timeout(patience).expect("a time to wait");
-        command
-            .env("NOTIFY_SOCKET", &path)
-            .env("WATCHDOG_USEC", "200000");
-        Self {
-            socket,
-            _folder: folder,
-        }
+        command.env("NOTIFY_SOCKET", &path).env("WATCHDOG_USEC", "200000");
+        Self { socket, _folder: folder }
     }
 
     /// Waits for the next message; its first line.

@@ -24,15 +24,11 @@ impl<'net> Tunnel<'net> {
             let end = open(side).expect("a TUN device");
             side.ip(&format!("link set {} up", Self::NAME));
             side.ip(&format!("addr add 198.18.7.{host}/24 dev {}", Self::NAME));
-            side.ip(&format!(
-                "addr add 2001:db8:7::{host}/64 dev {} nodad",
-                Self::NAME
-            ));
+            side.ip(&format!("addr add 2001:db8:7::{host}/64 dev {} nodad", Self::NAME));
             end
         });
         net.monitor.ip("route replace 198.19.0.0/16 via 198.18.7.2");
-        net.monitor
-            .ip("route replace 2001:db8:1::/48 via 2001:db8:7::2");
+        net.monitor.ip("route replace 2001:db8:1::/48 via 2001:db8:7::2");
         for from in [0, 1] {
             let [mut from, mut to] =
                 [from, 1 - from].map(|end| ends[end].try_clone().expect("a descriptor"));

@@ -78,7 +78,5 @@ fn debian_sources() -> Result<BTreeSet<(String, String)>> {
     );
     let sources = sources.context("apt-get does not tell its sources")?;
     let pairs = sources.lines().filter_map(|source| source.split_once(' '));
-    Ok(pairs
-        .map(|(address, release)| (address.to_owned(), release.to_owned()))
-        .collect())
+    Ok(pairs.map(|(address, release)| (address.to_owned(), release.to_owned())).collect())
 }

@@ -27,9 +27,7 @@ pub fn run(root: &Path, arguments: &[String]) -> Result<()> {
         if take("--emulated", &mut arguments) {
             return emulated::compare(root, &build(root)?, &other, &arguments);
         }
-        let other = other
-            .to_str()
-            .context("the repository's path is not UTF-8")?;
+        let other = other.to_str().context("the repository's path is not UTF-8")?;
         arguments.extend(["--against".into(), other.into()]);
     }
     fleet(root, &arguments)
@@ -87,12 +85,7 @@ fn daemon_of(root: &Path, commit: &str) -> Result<PathBuf> {
 /// Builds the daemon and the bench, and returns their folder.
 fn build(root: &Path) -> Result<PathBuf> {
     let packages = ["-p", "heartprobe", "-p", "heartprobe-tests", "--bins"];
-    process::run(
-        cargo()
-            .current_dir(root)
-            .args(["build", "--release"])
-            .args(packages),
-    )?;
+    process::run(cargo().current_dir(root).args(["build", "--release"]).args(packages))?;
     Ok(root.join("target/release"))
 }
 

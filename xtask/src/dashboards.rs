@@ -39,11 +39,7 @@ pub fn write(root: &Path) -> Result<()> {
 pub fn check(root: &Path) -> Result<Option<&'static str>> {
     let outdated = outdated(root)?;
     let names: Vec<_> = outdated.iter().map(|(path, _)| path.as_str()).collect();
-    ensure!(
-        names.is_empty(),
-        "not current: {}; run cargo xtask dashboards",
-        names.join(", ")
-    );
+    ensure!(names.is_empty(), "not current: {}; run cargo xtask dashboards", names.join(", "));
     types::check(root)
 }
 
@@ -66,20 +62,11 @@ fn files(root: &Path) -> Result<Vec<(String, Value)>> {
     let mut files: Vec<_> = dashboards()
         .into_iter()
         .map(|dashboard| {
-            (
-                format!("dashboards/heartprobe/{}.json", dashboard.name()),
-                dashboard.json(),
-            )
+            (format!("dashboards/heartprobe/{}.json", dashboard.name()), dashboard.json())
         })
         .collect();
-    files.push((
-        "dashboards/heartprobe/archive.json".to_owned(),
-        archive::dashboard(),
-    ));
-    files.push((
-        "alerting/heartprobe.json".to_owned(),
-        rules::for_grafana(root)?,
-    ));
+    files.push(("dashboards/heartprobe/archive.json".to_owned(), archive::dashboard()));
+    files.push(("alerting/heartprobe.json".to_owned(), rules::for_grafana(root)?));
     Ok(files)
 }
 

@@ -40,19 +40,10 @@ pub const MODULES: [&str; 8] = [
 /// real one, so these are few, and none of them asks for an answer within milliseconds.
 const STEPS: [(&str, &str); 6] = [
     ("check-kernel", "heartprobe check-kernel"),
-    (
-        "programs, frame by frame",
-        "/tests/heartprobe_kernel --include-ignored",
-    ),
-    (
-        "VLANs, a bond and a bad line",
-        "/tests/e2e --include-ignored --test-threads 1 kernels::",
-    ),
+    ("programs, frame by frame", "/tests/heartprobe_kernel --include-ignored"),
+    ("VLANs, a bond and a bad line", "/tests/e2e --include-ignored --test-threads 1 kernels::"),
     ("stamps", "/tests/e2e --test-threads 1 stamped_pings"),
-    (
-        "acks",
-        "/tests/e2e --include-ignored --test-threads 1 hosts::acks::",
-    ),
+    ("acks", "/tests/e2e --include-ignored --test-threads 1 hosts::acks::"),
     // Its exit code also tells of pings that were lost, for which such a machine is slow enough.
     (
         "simulate",
@@ -77,21 +68,12 @@ const DEVICE_MODULES: [&str; 6] = [
 ];
 
 /// The slowest step, which `--quick` leaves out.
-const FLAT_LAN: (&str, &str) = (
-    "a flat LAN",
-    "/tests/e2e --ignored --test-threads 1 flat_lan::",
-);
+const FLAT_LAN: (&str, &str) = ("a flat LAN", "/tests/e2e --ignored --test-threads 1 flat_lan::");
 
 /// What the last of the kernels runs, too: tests of the kernel engine, which not every machine's own kernel can run.
 const ENGINE_STEPS: [(&str, &str); 2] = [
-    (
-        "choice of the engine",
-        "/tests/e2e --test-threads 1 choice::",
-    ),
-    (
-        "next hops",
-        "env HEARTPROBE_TEST_ENGINE=kernel /tests/e2e --test-threads 1 hops::",
-    ),
+    ("choice of the engine", "/tests/e2e --test-threads 1 choice::"),
+    ("next hops", "env HEARTPROBE_TEST_ENGINE=kernel /tests/e2e --test-threads 1 hops::"),
 ];
 
 /// The test binaries of these steps.
@@ -146,9 +128,7 @@ pub fn run(root: &Path, options: &KernelOptions) -> Result<()> {
     if options.write || !options.drivers {
         let last = options.series.last().map(|series| format!("{series}."));
         let test = |kernel: &DebianKernel| {
-            let is_last = last
-                .as_ref()
-                .is_some_and(|series| kernel.release.starts_with(series));
+            let is_last = last.as_ref().is_some_and(|series| kernel.release.starts_with(series));
             let mut steps = match (options.write, is_last) {
                 (true, _) => STEPS[..1].to_vec(),
                 (false, false) if options.quick => STEPS.to_vec(),
@@ -181,10 +161,7 @@ pub fn run(root: &Path, options: &KernelOptions) -> Result<()> {
 
 /// Returns why no kernel can be emulated here.
 pub fn missing(root: &Path) -> Option<String> {
-    setup::missing(
-        root,
-        &["apt-get", "busybox", setup::EMULATOR, "ip", "strip"],
-    )
+    setup::missing(root, &["apt-get", "busybox", setup::EMULATOR, "ip", "strip"])
 }
 
 /// Boots all kernels at the same time; returns for each its release and what `work` returns.
@@ -194,15 +171,10 @@ fn on_each(
     flavour: Flavour,
     work: impl Fn(&DebianKernel) -> Result<String> + Sync,
 ) -> Result<Vec<(String, String)>> {
-    let kernels = series
-        .iter()
-        .map(|series| DebianKernel::get(root, series, flavour));
+    let kernels = series.iter().map(|series| DebianKernel::get(root, series, flavour));
     let kernels = kernels.collect::<Result<Vec<_>>>()?;
     thread::scope(|scope| {
-        let machines: Vec<_> = kernels
-            .iter()
-            .map(|kernel| scope.spawn(|| work(kernel)))
-            .collect();
+        let machines: Vec<_> = kernels.iter().map(|kernel| scope.spawn(|| work(kernel))).collect();
         // Each is waited for: one that fails does not stop the others.
         let results: Vec<_> = machines.into_iter().map(ScopedJoinHandle::join).collect();
         let results = kernels.iter().zip(results).map(|(kernel, result)| {
@@ -228,9 +200,7 @@ fn test(
         machine.program("wg", "/sbin/wg")?;
         // fping looks up the number of ICMP.
         let protocols = b"icmp 1 ICMP\nipv6-icmp 58 IPv6-ICMP\n";
-        machine
-            .initramfs
-            .file(Path::new("/etc/protocols"), protocols);
+        machine.initramfs.file(Path::new("/etc/protocols"), protocols);
     }
     for file in TESTS {
         programs.add_tests(&mut machine.initramfs, file)?;

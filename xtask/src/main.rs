@@ -52,11 +52,7 @@ enum XtaskCommand {
         /// --emulated in an emulator that counts instructions;
         /// --alone: the part production without Prometheus and the browser;
         /// --reliability: count false alarms under faults instead, beside similar tools (twelve minutes)
-        #[arg(
-            trailing_var_arg = true,
-            allow_hyphen_values = true,
-            value_name = "OPTION"
-        )]
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "OPTION")]
         options: Vec<String>,
     },
     /// Runs the tests that depend on the kernel, on Debian's kernels in an emulator

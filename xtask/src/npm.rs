@@ -31,16 +31,9 @@ pub fn install(root: &Path, name: &str, packages: &[&str]) -> Result<PathBuf> {
     }
     fs::create_dir_all(&folder)?;
     let mut npm = Command::new("npm");
-    npm.args([
-        "install",
-        "--silent",
-        "--no-audit",
-        "--no-fund",
-        "--ignore-scripts",
-        "--prefix",
-    ])
-    .arg(&folder)
-    .args(packages);
+    npm.args(["install", "--silent", "--no-audit", "--no-fund", "--ignore-scripts", "--prefix"])
+        .arg(&folder)
+        .args(packages);
     process::run_within(&mut npm, FETCH_LIMIT)?;
     fs::write(folder.join(MARKER), packages.join(" "))?;
     Ok(folder)

@@ -60,11 +60,8 @@ pub struct Release {
 
 /// Builds all that is wanted, and prints where it is.
 pub fn run(root: &Path, options: &PackageOptions) -> Result<Release> {
-    let mut release = Release {
-        output: root.join("target/package"),
-        programs: Vec::new(),
-        files: Vec::new(),
-    };
+    let mut release =
+        Release { output: root.join("target/package"), programs: Vec::new(), files: Vec::new() };
     if options.deb {
         release.files = debian_packages(root)?;
         return Ok(release);
@@ -134,10 +131,7 @@ fn debian_packages(root: &Path) -> Result<Vec<PathBuf>> {
         process::run(Command::new("strip").arg(program))?;
         debian::package(root, &tree, architecture, &maintainer, 1)
     };
-    let mut files = Product::ALL
-        .into_iter()
-        .map(pack)
-        .collect::<Result<Vec<_>>>()?;
+    let mut files = Product::ALL.into_iter().map(pack).collect::<Result<Vec<_>>>()?;
     // The packages need this machine's glibc or a later one. The static agent runs on any host.
     let agent = programs::link_static_agent(root)?;
     let tree = Tree::new(root, Product::Agent, &agent, &built(Product::Full))?;
@@ -149,13 +143,8 @@ fn debian_packages(root: &Path) -> Result<Vec<PathBuf>> {
 
 /// Packs the files as a tarball beside their folder.
 fn tarball(tree: &Tree, architecture: Architecture) -> Result<PathBuf> {
-    let file = tree
-        .folder
-        .with_file_name(tree.product.tarball(architecture));
-    let rename = format!(
-        "flags=r;s,^[.],{},",
-        tree.product.static_program(architecture)
-    );
+    let file = tree.folder.with_file_name(tree.product.tarball(architecture));
+    let rename = format!("flags=r;s,^[.],{},", tree.product.static_program(architecture));
     let mut archive = tar("--create", 0, &file, &tree.folder);
     process::run(archive.args(["--gzip", "--transform", &rename, "."]))?;
     Ok(file)
@@ -205,9 +194,7 @@ fn chart(root: &Path, output: &Path) -> Result<PathBuf> {
     let source = root.join("deploy/helm/heartprobe");
     process::run(Command::new("cp").arg("-rL").args([&source, &folder]))?;
     let text = fs::read_to_string(source.join("Chart.yaml"))?;
-    let (text, _) = text
-        .split_once("\n#")
-        .context("Chart.yaml has no version")?;
+    let (text, _) = text.split_once("\n#").context("Chart.yaml has no version")?;
     let text = format!("{text}\nversion: {VERSION}\nappVersion: {VERSION}\n");
     fs::write(folder.join("heartprobe/Chart.yaml"), text)?;
     let file = output.join(format!("heartprobe-{VERSION}.tgz"));

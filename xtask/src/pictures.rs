@@ -17,11 +17,7 @@ const TERMINALS: &str = "picture::draw_the_terminal -- --ignored --test-threads 
 pub fn run(root: &Path) -> Result<()> {
     let picture = format!("{TEST_LIBRARIES} --quiet --package heartprobe {TERMINALS}");
     for arguments in [picture.as_str(), BUILD_E2E] {
-        process::run(
-            process::cargo()
-                .current_dir(root)
-                .args(arguments.split(' ')),
-        )?;
+        process::run(process::cargo().current_dir(root).args(arguments.split(' ')))?;
     }
     let built = root.join("target/debug");
     let path = env::var_os("PATH").unwrap_or_default();

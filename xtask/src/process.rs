@@ -31,9 +31,7 @@ pub fn cargo() -> Command {
 
 /// Runs `command` to its end, its output shown as it comes.
 pub fn run(command: &mut Command) -> Result<()> {
-    let status = command
-        .status()
-        .with_context(|| format!("run {}", name(command)))?;
+    let status = command.status().with_context(|| format!("run {}", name(command)))?;
     if !status.success() {
         bail!("{} ended with {status}", name(command));
     }
@@ -42,9 +40,7 @@ pub fn run(command: &mut Command) -> Result<()> {
 
 /// Runs `command` to its end, but for no longer than `limit`.
 pub fn run_within(command: &mut Command, limit: Duration) -> Result<()> {
-    let mut child = command
-        .spawn()
-        .with_context(|| format!("run {}", name(command)))?;
+    let mut child = command.spawn().with_context(|| format!("run {}", name(command)))?;
     let status = wait_within(&mut child, &name(command), limit)?;
     if !status.success() {
         bail!("{} ended with {status}", name(command));
@@ -78,9 +74,7 @@ pub fn answer(command: &mut Command) -> Option<String> {
 /// Returns where on the search path `program` stands.
 pub fn which(program: &str) -> Option<PathBuf> {
     let path = env::var_os("PATH")?;
-    env::split_paths(&path)
-        .map(|folder| folder.join(program))
-        .find(|file| file.is_file())
+    env::split_paths(&path).map(|folder| folder.join(program)).find(|file| file.is_file())
 }
 
 /// Returns whether this is a CI run, where a check that cannot run is a failure.

@@ -20,18 +20,10 @@ pub const SCHEMATHESIS: PythonTool = PythonTool {
 };
 
 /// Builds the manual as a site, and checks its links.
-pub const MKDOCS: PythonTool = PythonTool {
-    name: "mkdocs",
-    version: "1.6.1",
-    others: &[],
-};
+pub const MKDOCS: PythonTool = PythonTool { name: "mkdocs", version: "1.6.1", others: &[] };
 
 /// The linter and formatter of Python.
-pub const RUFF: PythonTool = PythonTool {
-    name: "ruff",
-    version: "0.17.8",
-    others: &[],
-};
+pub const RUFF: PythonTool = PythonTool { name: "ruff", version: "0.17.8", others: &[] };
 
 /// The type checker of Python.
 pub const MYPY: PythonTool = PythonTool {
@@ -68,21 +60,12 @@ impl PythonTool {
         let program = programs.join(name);
         let folder = root.join(format!("target/tools/{name}-{version}"));
         let python = || Command::new("python3");
-        process::run(
-            python()
-                .args(["-m", "venv", "--clear", "--without-pip"])
-                .arg(&folder),
-        )?;
+        process::run(python().args(["-m", "venv", "--clear", "--without-pip"]).arg(&folder))?;
         process::run(
             python()
                 .args(["-m", "pip", "--python"])
                 .arg(&folder)
-                .args([
-                    "install",
-                    "--quiet",
-                    "--disable-pip-version-check",
-                    "--no-compile",
-                ])
+                .args(["install", "--quiet", "--disable-pip-version-check", "--no-compile"])
                 .arg(format!("{name}=={version}"))
                 .args(self.others),
         )?;

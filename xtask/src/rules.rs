@@ -97,9 +97,8 @@ struct Alert {
 pub fn for_grafana(root: &Path) -> Result<Value> {
     let text = fs::read_to_string(root.join(FILE)).with_context(|| format!("read {FILE}"))?;
     let mut file = convert(&text).with_context(|| format!("convert {FILE}"))?;
-    file["deleteRules"] = DELETED_RULES
-        .map(|name| json!({"orgId": 1, "uid": name.to_lowercase()}))
-        .into();
+    file["deleteRules"] =
+        DELETED_RULES.map(|name| json!({"orgId": 1, "uid": name.to_lowercase()})).into();
     Ok(file)
 }
 
@@ -130,12 +129,7 @@ fn bridge_failed_scrapes(expression: &str) -> String {
             (selector, rest) => format!("last_over_time(heartprobe_{selector}[2m]){rest}"),
         }
     });
-    expression
-        .split("heartprobe_")
-        .take(1)
-        .map(str::to_owned)
-        .chain(bridged)
-        .collect()
+    expression.split("heartprobe_").take(1).map(str::to_owned).chain(bridged).collect()
 }
 
 /// Restricts an inlined recording to the incidents of its alert, by the alert's first matcher.
@@ -144,10 +138,9 @@ fn restrict_to_kind(expression: &str) -> String {
     const REPORTED: &str = "heartprobe_incident_reported_timestamp_seconds";
     let matchers = expression.split_once("heartprobe_incident_affected{kind=");
     match matchers.and_then(|(_, rest)| rest.split_once([',', '}'])) {
-        Some((kind, _)) => expression.replace(
-            &format!("{REPORTED}["),
-            &format!("{REPORTED}{{kind={kind}}}["),
-        ),
+        Some((kind, _)) => {
+            expression.replace(&format!("{REPORTED}["), &format!("{REPORTED}{{kind={kind}}}["))
+        }
         None => expression.to_owned(),
     }
 }
@@ -160,11 +153,7 @@ impl Alert {
             expression => bridge_failed_scrapes(expression),
         };
         let alerts = restrict_to_kind(&file.inline_recordings(expression));
-        if self.has_sentence() {
-            sentence::query(&alerts)
-        } else {
-            alerts
-        }
+        if self.has_sentence() { sentence::query(&alerts) } else { alerts }
     }
 
     fn has_sentence(&self) -> bool {
@@ -175,11 +164,7 @@ impl Alert {
     fn caveat(&self) -> &'static str {
         if self.name == ABSENT {
             " This alert also fires when Grafana cannot query the incidents."
-        } else if self
-            .annotations
-            .values()
-            .any(|text| text.contains(NOTE_QUERY))
-        {
+        } else if self.annotations.values().any(|text| text.contains(NOTE_QUERY)) {
             " Maintenance and removal also resolve this alert; the link says how it ended."
         } else {
             ""
@@ -190,18 +175,14 @@ impl Alert {
         // Grafana reads `$` as the beginning of a variable of the environment, in some versions; these names need none.
         let template = |(name, text): (&String, &String)| {
             // Its templates cannot run queries.
-            let text = text
-                .split_once(END_OF_QUOTE)
-                .map_or(&**text, |(_, fallback)| fallback);
+            let text = text.split_once(END_OF_QUOTE).map_or(&**text, |(_, fallback)| fallback);
             let text = text.split_once(NOTE_QUERY).map_or(text, |(text, _)| text);
             let text = match &**name {
                 "description" => format!("{text}{}", self.caveat()),
                 "summary" if self.has_sentence() => sentence::summary(text),
                 _ => text.to_owned(),
             };
-            let text = text
-                .replace("$labels", ".Labels")
-                .replace("$value", ".Values.query.Value");
+            let text = text.replace("$labels", ".Labels").replace("$value", ".Values.query.Value");
             (name.clone(), text.into())
         };
         let annotations: serde_json::Map<_, _> = self.annotations.iter().map(template).collect();
@@ -271,23 +252,16 @@ mod tests {
         let text = include_str!("../../deploy/prometheus/heartprobe.rules.yml");
         let file: RuleFile = serde_saphyr::from_str(text).unwrap();
         let expressions = file.groups[0].alerts().map(|alert| &alert.expr);
-        let of_incidents: Vec<_> = expressions
-            .filter(|expression| expression.contains("heartprobe_incident"))
-            .collect();
+        let of_incidents: Vec<_> =
+            expressions.filter(|expression| expression.contains("heartprobe_incident")).collect();
         assert_eq!(of_incidents.len(), 18);
         for alert in file.groups[0].alerts() {
             let quotes = alert.annotations["summary"].contains(END_OF_QUOTE);
-            assert_eq!(
-                quotes,
-                of_incidents.contains(&&alert.expr),
-                "{}",
-                alert.name
-            );
+            assert_eq!(quotes, of_incidents.contains(&&alert.expr), "{}", alert.name);
         }
         for expression in of_incidents {
-            let (before, after) = expression
-                .split_once("unless on (id) heartprobe:dropped_incidents")
-                .unwrap();
+            let (before, after) =
+                expression.split_once("unless on (id) heartprobe:dropped_incidents").unwrap();
             assert!(before.len() + after.len() <= 400, "{expression}");
             assert_eq!(&bridge_failed_scrapes(expression), expression);
         }
@@ -308,11 +282,7 @@ mod tests {
             let summary = rule["annotations"]["summary"].as_str().unwrap();
             let count = |word| summary.matches(word).count();
             assert!(!summary.is_empty() && count("| query") == 0, "{rule}");
-            assert_eq!(
-                count("{{ if ") + count("{{ with "),
-                count("{{ end "),
-                "{summary}"
-            );
+            assert_eq!(count("{{ if ") + count("{{ with "), count("{{ end "), "{summary}");
         }
     }
 
@@ -335,10 +305,8 @@ mod tests {
             rest.take_while(char::is_ascii_alphanumeric).collect()
         };
         for rule in shipped() {
-            let (data, templates) = (
-                rule["data"].as_array().unwrap(),
-                rule["annotations"].to_string(),
-            );
+            let (data, templates) =
+                (rule["data"].as_array().unwrap(), rule["annotations"].to_string());
             let mut named: Vec<_> = templates.split(".Values.").skip(1).map(name).collect();
             for model in data.iter().map(|one| &one["model"]) {
                 match model["expression"].as_str() {
@@ -349,10 +317,7 @@ mod tests {
                 }
             }
             for name in &named {
-                assert!(
-                    data.iter().any(|one| one["refId"] == **name),
-                    "{name}: {rule}"
-                );
+                assert!(data.iter().any(|one| one["refId"] == **name), "{name}: {rule}");
             }
         }
     }
@@ -372,10 +337,7 @@ mod tests {
             let rule = rules.iter().find(|rule| rule["title"] == title).unwrap();
             assert_eq!([2, 3].map(|at| rule["data"][at]["model"].clone()), expected);
             let summary = rule["annotations"]["summary"].as_str().unwrap();
-            assert!(
-                summary.starts_with("{{ with .Values.sentence.Labels.text }}"),
-                "{summary}"
-            );
+            assert!(summary.starts_with("{{ with .Values.sentence.Labels.text }}"), "{summary}");
         }
     }
 
@@ -392,17 +354,10 @@ mod tests {
     fn rule_that_pages_on_errors_reads_all_that_incident_rules_read() {
         let rules = shipped();
         let absent = query(rules.iter().find(|rule| rule["title"] == ABSENT).unwrap());
-        let of_incidents = rules
-            .iter()
-            .map(query)
-            .filter(|query| query.contains("affected{"));
+        let of_incidents = rules.iter().map(query).filter(|query| query.contains("affected{"));
         for selector in of_incidents.flat_map(|query| query.split("heartprobe_").skip(1)) {
             let name = selector.split(['{', '[', ' ', ')']).next().unwrap();
-            let range = if selector.starts_with("incident_text)") {
-                " "
-            } else {
-                "[1d]"
-            };
+            let range = if selector.starts_with("incident_text)") { " " } else { "[1d]" };
             assert!(absent.contains(&format!("{name}{range}")), "{name}");
         }
     }
@@ -420,9 +375,7 @@ mod tests {
                 "{rule}"
             );
         }
-        let others = shipped()
-            .into_iter()
-            .filter(|rule| rule["execErrState"] != "KeepLast");
+        let others = shipped().into_iter().filter(|rule| rule["execErrState"] != "KeepLast");
         let others: Vec<_> = others
             .map(|rule| {
                 json!([

@@ -26,13 +26,8 @@ pub use self::{
 use crate::{npm, process, python::PythonTool, toolchain::Toolchain};
 
 /// Debian's compiler with the sources of its `core`: for where rustup has no nightly with rust-src.
-pub const EBPF_PACKAGES: [&str; 5] = [
-    "cargo-web",
-    "libllvm22",
-    "rust-web-clippy",
-    "rust-web-src",
-    "rustc-web",
-];
+pub const EBPF_PACKAGES: [&str; 5] =
+    ["cargo-web", "libllvm22", "rust-web-clippy", "rust-web-src", "rustc-web"];
 
 /// A tool, and where it comes from.
 #[derive(PartialEq)]
@@ -201,9 +196,7 @@ pub fn missing(root: &Path, programs: &[&str]) -> Option<String> {
 
 /// Installs the packages of those programs that are missing.
 pub fn ensure_programs(programs: &[(&str, &str)]) -> Result<()> {
-    let missing = programs
-        .iter()
-        .filter(|(program, _)| installed(program).is_none());
+    let missing = programs.iter().filter(|(program, _)| installed(program).is_none());
     let wanted: Vec<_> = missing.map(|(_, package)| *package).collect();
     if wanted.is_empty() {
         return Ok(());

@@ -36,14 +36,7 @@ const PARTS: [&str; 14] = [
 ];
 
 /// The crates that have them.
-const CRATES: [&str; 6] = [
-    "actions",
-    "cluster",
-    "incidents",
-    "mesh",
-    "prober",
-    "verdicts",
-];
+const CRATES: [&str; 6] = ["actions", "cluster", "incidents", "mesh", "prober", "verdicts"];
 
 /// How much is simulated.
 #[derive(clap::Args)]
@@ -109,9 +102,7 @@ impl WorldOptions {
             .env("HEARTPROBE_SHRINK", self.shrink.to_string());
         if let Some(file) = &self.timeline {
             ensure!(file.is_file(), "there is no file {}", file.display());
-            command
-                .env("HEARTPROBE_TIMELINE", path::absolute(file)?)
-                .env("HEARTPROBE_LOG", "1");
+            command.env("HEARTPROBE_TIMELINE", path::absolute(file)?).env("HEARTPROBE_LOG", "1");
         }
         Ok(())
     }
@@ -141,16 +132,9 @@ impl SimulateOptions {
 
 /// Builds the simulation and runs it.
 pub fn run(root: &Path, options: &SimulateOptions) -> Result<()> {
-    let names: &[&str] = if options.world.world {
-        &[WORLD]
-    } else {
-        &PARTS
-    };
+    let names: &[&str] = if options.world.world { &[WORLD] } else { &PARTS };
     // A test that was moved or renamed would be left out silently.
-    let listed = tests(root, names)
-        .arg("--list")
-        .stderr(Stdio::inherit())
-        .output();
+    let listed = tests(root, names).arg("--list").stderr(Stdio::inherit()).output();
     let listed = listed.context("run cargo")?;
     ensure!(listed.status.success(), "the build failed");
     let listed = String::from_utf8_lossy(&listed.stdout);
@@ -184,20 +168,12 @@ fn run_tests(command: &mut Command, options: &SimulateOptions) -> Result<()> {
 
 /// Returns `cargo test` for the simulations. The test profile optimizes what they spend time in.
 fn tests(root: &Path, names: &[&str]) -> Command {
-    let crates: &[&str] = if names == [WORLD] {
-        &["world"]
-    } else {
-        &CRATES
-    };
+    let crates: &[&str] = if names == [WORLD] { &["world"] } else { &CRATES };
     let mut command = cargo();
     command
         .current_dir(root)
         .args(TEST_LIBRARIES.split(' '))
-        .args(
-            crates
-                .iter()
-                .map(|name| format!("--package=heartprobe-{name}")),
-        )
+        .args(crates.iter().map(|name| format!("--package=heartprobe-{name}")))
         .args(["--quiet", "--", "--exact", "--include-ignored"])
         .args(names);
     command

@@ -32,12 +32,7 @@ pub struct SoakOptions {
 
 impl SoakOptions {
     /// What `cargo xtask test` does: each fault about once, with a fleet that a slow machine can carry.
-    pub const SHORT: Self = Self {
-        minutes: 2,
-        seed: 1,
-        hosts: 2_000,
-        reloads: 72,
-    };
+    pub const SHORT: Self = Self { minutes: 2, seed: 1, hosts: 2_000, reloads: 72 };
 }
 
 /// Builds as the tests do, so that their build is reused, and runs the soak.
@@ -50,12 +45,7 @@ pub fn run(root: &Path, options: &SoakOptions) -> Result<()> {
 
 /// Runs the soak that was built beside this daemon.
 pub fn run_built(daemon: &Path, options: &SoakOptions) -> Result<()> {
-    let SoakOptions {
-        minutes,
-        seed,
-        hosts,
-        reloads,
-    } = options;
+    let SoakOptions { minutes, seed, hosts, reloads } = options;
     let mut soak = isolate(&mut Command::new("unshare"))
         // However the soak ends, the kernel removes all that is in its namespaces.
         .args(["--mount", "--pid", "--fork", "--kill-child", "--mount-proc"])

@@ -140,11 +140,7 @@ impl TestOptions {
             .collect();
         let names: Vec<_> = self.names.iter().map(|name| format!(" '{name}'")).collect();
         let full = if self.full { " --full" } else { "" };
-        format!(
-            "cargo xtask test{full} --only {}{}",
-            parts.join(","),
-            names.concat()
-        )
+        format!("cargo xtask test{full} --only {}{}", parts.join(","), names.concat())
     }
 }
 
@@ -211,11 +207,8 @@ fn run_part(run: &mut TestRun<'_>, part: TestPart, options: &TestOptions) {
 /// while the setup waits for downloads.
 fn prepare(run: &mut TestRun<'_>, options: &TestOptions, failed: &mut Vec<TestPart>) -> bool {
     let root = run.root;
-    let needs: Vec<_> = options
-        .parts()
-        .flat_map(|part| part.needs(options.quick))
-        .copied()
-        .collect();
+    let needs: Vec<_> =
+        options.parts().flat_map(|part| part.needs(options.quick)).copied().collect();
     let plan = Plan::announce(root, &needs);
     thread::scope(|scope| {
         let installing = scope.spawn(|| plan.install(root));
@@ -225,18 +218,11 @@ fn prepare(run: &mut TestRun<'_>, options: &TestOptions, failed: &mut Vec<TestPa
         }
         let has_tests = options.wants(TestPart::Unit) || options.wants(TestPart::E2e);
         let is_built = !has_tests || run.step("build", |_| TestRun::build(options));
-        match installing
-            .join()
-            .unwrap_or_else(|panic| resume_unwind(panic))
-        {
+        match installing.join().unwrap_or_else(|panic| resume_unwind(panic)) {
             Ok(missing) => run.not_installed = missing,
             Err(error) => {
                 run.step("setup", |_| Err(error));
-                failed.extend(
-                    options
-                        .parts()
-                        .filter(|part| !part.needs(options.quick).is_empty()),
-                );
+                failed.extend(options.parts().filter(|part| !part.needs(options.quick).is_empty()));
             }
         }
         is_built
@@ -247,15 +233,11 @@ fn prepare(run: &mut TestRun<'_>, options: &TestOptions, failed: &mut Vec<TestPa
 fn lint_workspace(run: &mut TestRun<'_>) {
     run.step("committed eBPF object", TestRun::committed_object);
     run.step("formatting", TestRun::formatting);
-    run.step("width of prose", |run| {
-        prose::check(run.root).map(|()| StepResult::Done)
-    });
+    run.step("width of prose", |run| prose::check(run.root).map(|()| StepResult::Done));
     run.step("features of dependencies", |run| {
         features::check(run.root).map(|()| StepResult::Done)
     });
-    run.step("circles of imports", |run| {
-        imports::check(run.root).map(|()| StepResult::Done)
-    });
+    run.step("circles of imports", |run| imports::check(run.root).map(|()| StepResult::Done));
     run.step("clippy", TestRun::clippy);
     run.step("doctests", TestRun::doctests);
 }
@@ -278,10 +260,7 @@ mod tests {
 
     #[test]
     fn repetition_names_each_failed_part_once_and_keeps_the_other_options() {
-        let mut options = TestOptions {
-            full: true,
-            ..TestOptions::default()
-        };
+        let mut options = TestOptions { full: true, ..TestOptions::default() };
         assert_eq!(
             options.repetition(&[Lint, Kernels, Lint]),
             "cargo xtask test --full --only lint,kernels"
@@ -291,9 +270,6 @@ mod tests {
             only: vec![Unit],
             ..TestOptions::default()
         };
-        assert_eq!(
-            options.repetition(&[Unit, E2e]),
-            "cargo xtask test --only unit 'loss::'"
-        );
+        assert_eq!(options.repetition(&[Unit, E2e]), "cargo xtask test --only unit 'loss::'");
     }
 }

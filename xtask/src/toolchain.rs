@@ -26,9 +26,8 @@ impl Toolchain {
     pub fn version(&self) -> Result<String> {
         let printed = crate::process::answer(Command::new(self.program("rustc")).arg("-vV"));
         let printed = printed.context("rustc does not print its version")?;
-        let lines = printed
-            .lines()
-            .filter(|line| line.starts_with("rustc ") || line.starts_with("LLVM"));
+        let lines =
+            printed.lines().filter(|line| line.starts_with("rustc ") || line.starts_with("LLVM"));
         Ok(lines.collect::<Vec<_>>().join(", "))
     }
 
@@ -67,11 +66,7 @@ impl Toolchain {
     }
 
     fn complete(name: &'static str, sysroot: PathBuf, llvm: PathBuf) -> Option<Self> {
-        let found = Self {
-            name,
-            sysroot,
-            llvm,
-        };
+        let found = Self { name, sysroot, llvm };
         let there = found.sources().join("library/core/Cargo.toml").is_file()
             && found.program("cargo").is_file()
             && found.program("rustc").is_file();
@@ -165,11 +160,7 @@ fn debian_llvm() -> Option<PathBuf> {
 /// Returns the LLVM library that a rustup toolchain brings along, under a name that holds its version.
 fn library_in(folder: &Path) -> Option<PathBuf> {
     let prefix = format!("libLLVM.so.{LLVM}");
-    fs::read_dir(folder)
-        .ok()?
-        .filter_map(|entry| Some(entry.ok()?.path()))
-        .find(|path| {
-            path.file_name()
-                .is_some_and(|name| name.to_string_lossy().starts_with(&prefix))
-        })
+    fs::read_dir(folder).ok()?.filter_map(|entry| Some(entry.ok()?.path())).find(|path| {
+        path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&prefix))
+    })
 }

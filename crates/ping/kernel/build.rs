@@ -16,10 +16,7 @@ fn main() -> ExitCode {
     match object() {
         Ok(object) => {
             println!("cargo::rerun-if-changed={}", object.display());
-            println!(
-                "cargo::rustc-env=HEARTPROBE_EBPF_OBJECT={}",
-                object.display()
-            );
+            println!("cargo::rustc-env=HEARTPROBE_EBPF_OBJECT={}", object.display());
             ExitCode::SUCCESS
         }
         Err(message) => {
@@ -33,10 +30,8 @@ fn main() -> ExitCode {
 fn object() -> Result<PathBuf, String> {
     // Read when it runs: a copied target folder holds a script that was compiled elsewhere.
     let package = env::var_os("CARGO_MANIFEST_DIR").ok_or("run by cargo alone")?;
-    let root = Path::new(&package)
-        .ancestors()
-        .nth(3)
-        .ok_or("the package stands in no repository")?;
+    let root =
+        Path::new(&package).ancestors().nth(3).ok_or("the package stands in no repository")?;
     for path in digest::SOURCES.iter().chain([&digest::DIGEST]) {
         println!("cargo::rerun-if-changed={}", root.join(path).display());
     }

@@ -19,10 +19,7 @@ fn current_and_previous_key_are_accepted() {
         assert_eq!(beat.identity(), WHO);
     }
     let stranger = beat(1, 9).encode(&Key::from_bytes([3; 16]));
-    assert_eq!(
-        Beat::verify(&stranger, &keys).unwrap_err(),
-        BeatFate::Forged
-    );
+    assert_eq!(Beat::verify(&stranger, &keys).unwrap_err(), BeatFate::Forged);
 }
 
 #[test]
@@ -30,16 +27,10 @@ fn beat_requires_an_epoch() {
     let keys = keys();
     for kind in [Kind::Ping, Kind::Pong, Kind::Ack] {
         let packet = Message { kind, ..beat(1, 9) }.encode(&keys[0]);
-        assert_eq!(
-            Beat::verify(&packet, &keys).unwrap_err(),
-            BeatFate::Malformed
-        );
+        assert_eq!(Beat::verify(&packet, &keys).unwrap_err(), BeatFate::Malformed);
     }
     let packet = beat(1, 0).encode(&keys[0]);
-    assert_eq!(
-        Beat::verify(&packet, &keys).unwrap_err(),
-        BeatFate::Malformed
-    );
+    assert_eq!(Beat::verify(&packet, &keys).unwrap_err(), BeatFate::Malformed);
 }
 
 #[test]
@@ -53,15 +44,9 @@ fn receiver_accepts_only_the_open_session() {
     assert_eq!(verified(beat(1, 9)).apply(&row, 6), Ok(BeatFate::Duplicate));
     assert_eq!(verified(beat(2, 9)).apply(&row, 7), Ok(BeatFate::Ok));
     assert_eq!(verified(beat(3, 8)).apply(&row, 8), Err(NoSession));
-    assert_eq!(
-        (row.newest_beat().at, row.newest_beat().seq, row.received()),
-        (7, 2, 2)
-    );
+    assert_eq!((row.newest_beat().at, row.newest_beat().seq, row.received()), (7, 2, 2));
 
-    let shorter = Message {
-        session: 3_000,
-        ..beat(4, 9)
-    };
+    let shorter = Message { session: 3_000, ..beat(4, 9) };
     assert_eq!(verified(shorter).apply(&row, 8), Err(NoSession));
     row.resume_session(&shorter, 8);
     assert_eq!(

@@ -58,9 +58,7 @@ impl HostCheck {
     #[inline(always)]
     pub fn ack_permit(&self) -> Option<AckPermit> {
         let timeout = self.service().ack_timeout.load(Relaxed);
-        (timeout != 0).then_some(AckPermit {
-            interval: self.service().ack_interval.load(Relaxed),
-            timeout,
-        })
+        (timeout != 0)
+            .then_some(AckPermit { interval: self.service().ack_interval.load(Relaxed), timeout })
     }
 }

@@ -15,12 +15,7 @@ const SOURCE: (Address, u16) = (Address::from_v4([192, 0, 2, 1]), 4862);
 
 fn settings() -> Settings {
     let keys = [Key::from_bytes([1; 16]), Key::from_bytes([2; 16])];
-    Settings {
-        keys,
-        epoch: 9,
-        rows: 4,
-        ..Settings::default()
-    }
+    Settings { keys, epoch: 9, rows: 4, ..Settings::default() }
 }
 
 fn row() -> Row {
@@ -30,10 +25,7 @@ fn row() -> Row {
 }
 
 fn pong(seq: u32, time: u64) -> Message {
-    Message {
-        kind: Kind::Pong,
-        ..Message::ping(3, seq, 9, time)
-    }
+    Message { kind: Kind::Pong, ..Message::ping(3, seq, 9, time) }
 }
 
 fn apply(row: &Row, message: Message, now: u64) -> Fate {
@@ -54,49 +46,11 @@ fn pongs_are_judged_by_their_fate() {
     assert_eq!(apply(&row, pong(seq, 100), 250_101), Fate::Late);
     let seq = row.open();
     assert_eq!(apply(&row, pong(seq, 100), 1_000_101), Fate::Stale);
-    assert_eq!(
-        apply(&row, pong(seq + 1, 100), 200),
-        Fate::Stale,
-        "of a ping never sent"
-    );
-    assert_eq!(
-        apply(
-            &row,
-            Message {
-                epoch: 8,
-                ..pong(seq, 100)
-            },
-            200
-        ),
-        Fate::Stale
-    );
-    assert_eq!(
-        apply(
-            &row,
-            Message {
-                target: 4,
-                ..pong(seq, 100)
-            },
-            200
-        ),
-        Fate::Stale
-    );
-    assert_eq!(
-        apply(
-            &row,
-            Message {
-                kind: Kind::Ping,
-                ..pong(seq, 100)
-            },
-            200
-        ),
-        Fate::Malformed
-    );
-    assert_eq!(
-        apply(&row, pong(seq, 100), 200),
-        Fate::Ok,
-        "none of these spoiled the ping"
-    );
+    assert_eq!(apply(&row, pong(seq + 1, 100), 200), Fate::Stale, "of a ping never sent");
+    assert_eq!(apply(&row, Message { epoch: 8, ..pong(seq, 100) }, 200), Fate::Stale);
+    assert_eq!(apply(&row, Message { target: 4, ..pong(seq, 100) }, 200), Fate::Stale);
+    assert_eq!(apply(&row, Message { kind: Kind::Ping, ..pong(seq, 100) }, 200), Fate::Malformed);
+    assert_eq!(apply(&row, pong(seq, 100), 200), Fate::Ok, "none of these spoiled the ping");
 }
 
 #[test]
@@ -106,10 +60,7 @@ fn source_must_be_the_pinged_address() {
     let pong = Pong::verify(&packet, ProbeKind::Heartprobe, &settings()).unwrap();
     let elsewhere = (Address::from_v4([192, 0, 2, 2]), 4862);
     assert_eq!(pong.apply(&row, &CLASS, elsewhere, 1), (Fate::Forged, None));
-    assert_eq!(
-        pong.apply(&row, &CLASS, (SOURCE.0, 4863), 1),
-        (Fate::Forged, None)
-    );
+    assert_eq!(pong.apply(&row, &CLASS, (SOURCE.0, 4863), 1), (Fate::Forged, None));
     assert_eq!(pong.apply(&row, &CLASS, SOURCE, 1), (Fate::Ok, Some(1)));
 }
 
@@ -129,10 +80,7 @@ fn current_and_previous_key_are_accepted() {
         assert!(Pong::verify(&message.encode(&key), ProbeKind::Heartprobe, &settings).is_ok());
     }
     let third = message.encode(&Key::from_bytes([3; 16]));
-    assert_eq!(
-        Pong::verify(&third, ProbeKind::Heartprobe, &settings).unwrap_err(),
-        Fate::Forged
-    );
+    assert_eq!(Pong::verify(&third, ProbeKind::Heartprobe, &settings).unwrap_err(), Fate::Forged);
 }
 
 #[test]
@@ -193,10 +141,7 @@ fn other_hosts_count_only_until_the_name_has_matched() {
     check.set_expected(db);
     let answer = |host, now| {
         let keys = settings().keys;
-        let mut reflector = crate::maps::Reflector {
-            keys,
-            ..Default::default()
-        };
+        let mut reflector = crate::maps::Reflector { keys, ..Default::default() };
         reflector.set_host(host);
         let ping = Message::ping(3, row.open(), 9, 100).encode(&keys[0]);
         let packet = reflector.answer(&ping, 0, 0).unwrap();

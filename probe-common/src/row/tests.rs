@@ -8,10 +8,7 @@ use super::*;
 
 fn row() -> Row {
     let row = Row::default();
-    row.assign(
-        Some((Address::from_v4([192, 0, 2, 1]), 4862)),
-        ClassIndex(3),
-    );
+    row.assign(Some((Address::from_v4([192, 0, 2, 1]), 4862)), ClassIndex(3));
     row
 }
 
@@ -20,10 +17,7 @@ fn new_row_has_no_open_ping() {
     let row = row();
     assert!(!row.is_open(0) && !row.is_open(1) && !row.is_open(u32::MAX));
     assert_eq!(row.pong(), (0, 0));
-    assert_eq!(
-        row.address(),
-        Some((Address::from_v4([192, 0, 2, 1]), 4862))
-    );
+    assert_eq!(row.address(), Some((Address::from_v4([192, 0, 2, 1]), 4862)));
     assert_eq!(row.class(), ClassIndex(3));
     row.clear();
     assert_eq!(row.address(), None);
@@ -73,11 +67,7 @@ fn packed_fields_do_not_overlap() {
         assert_eq!(row.round(), round + 1);
     }
     row.assign(None, ClassIndex(1));
-    assert_eq!(
-        row.ingress(),
-        Ingress::default(),
-        "another target's pongs may come by another"
-    );
+    assert_eq!(row.ingress(), Ingress::default(), "another target's pongs may come by another");
 }
 
 /// A ping of the model and what its row was told of it.

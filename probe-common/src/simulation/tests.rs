@@ -94,9 +94,7 @@ proptest! {
 fn seed_determines_every_fate() {
     let fates = |seed| -> Vec<Reply> {
         let fleet = fleet(seed, 1000, [10, 10, 300, 10, 100]);
-        (0..1000)
-            .flat_map(|host| [1, 2].map(|seq| fleet.reply(host, seq, 135 * SECOND)))
-            .collect()
+        (0..1000).flat_map(|host| [1, 2].map(|seq| fleet.reply(host, seq, 135 * SECOND))).collect()
     };
     assert_eq!(fates(1), fates(1));
     assert_ne!(fates(1), fates(2));
@@ -105,9 +103,8 @@ fn seed_determines_every_fate() {
 #[test]
 fn parts_are_spread_over_the_fleet() {
     let fleet = fleet(1, 1 << 20, [1 << 10, 0, 0, 0, 0]);
-    let dead: Vec<u32> = (0..1 << 20)
-        .filter(|&number| fleet.role(number) == HostRole::Dead)
-        .collect();
+    let dead: Vec<u32> =
+        (0..1 << 20).filter(|&number| fleet.role(number) == HostRole::Dead).collect();
     for quarter in dead.chunk_by(|a, b| a >> 18 == b >> 18) {
         assert!((200..312).contains(&quarter.len()), "{}", quarter.len());
     }
@@ -122,21 +119,14 @@ fn dead_hosts_are_silent_and_an_outage_ends() {
         assert_eq!(faulty(HostRole::Late, now), Reply::Later);
     }
     let outage = [129, 130, 139, 140].map(|now| faulty(HostRole::Outage, now));
-    assert_eq!(
-        outage,
-        [Reply::AtOnce, Reply::None, Reply::None, Reply::AtOnce]
-    );
+    assert_eq!(outage, [Reply::AtOnce, Reply::None, Reply::None, Reply::AtOnce]);
 }
 
 #[test]
 fn flapping_hosts_flap_at_different_times() {
     let fleet = all(HostRole::Flapping, 1);
     let silent = (0..1000)
-        .filter(|&number| {
-            !fleet
-                .phase(HostRole::Flapping, number, 200 * SECOND)
-                .answers
-        })
+        .filter(|&number| !fleet.phase(HostRole::Flapping, number, 200 * SECOND).answers)
         .count();
     assert!((400..600).contains(&silent), "{silent}");
 }

@@ -84,11 +84,7 @@ fn published_vectors_match() {
     let key = Key::from_bytes(KEY);
     let input: [u8; 64] = core::array::from_fn(|i| i as u8);
     for (length, expected) in PUBLISHED.iter().enumerate() {
-        assert_eq!(
-            siphash24_bytes(&key, &input[..length]),
-            *expected,
-            "length {length}"
-        );
+        assert_eq!(siphash24_bytes(&key, &input[..length]), *expected, "length {length}");
     }
 }
 

@@ -12,19 +12,7 @@ impl StampPacket {
     /// `sent` in ns since the Unix epoch; `ttl` is what the request arrived with.
     #[inline(always)]
     pub fn answer(&self, received: u64, sent: u64, ttl: u8) -> Option<Self> {
-        let [
-            seq,
-            seconds,
-            fraction,
-            estimate,
-            received_seconds,
-            ..,
-            returned,
-            _,
-            _,
-            _,
-            _,
-        ] = self.0;
+        let [seq, seconds, fraction, estimate, received_seconds, .., returned, _, _, _, _] = self.0;
         if received_seconds != 0 && returned == seq {
             return None;
         }
@@ -33,19 +21,8 @@ impl StampPacket {
         let ([a, b], [c, d]) = (ntp(sent), ntp(received));
         let own = (ERROR_ESTIMATE << 16 | session).to_be();
         let ttl = ((ttl as u32) << 24).to_be();
-        let answer: [u32; STAMP / 4] = [
-            seq,
-            a,
-            b,
-            own,
-            c,
-            d,
-            seq,
-            seconds,
-            fraction,
-            estimate.to_be(),
-            ttl,
-        ];
+        let answer: [u32; STAMP / 4] =
+            [seq, a, b, own, c, d, seq, seconds, fraction, estimate.to_be(), ttl];
         Some(Self(answer))
     }
 }

@@ -73,16 +73,10 @@ fn invalid_messages_are_refused() {
     assert_eq!(Packet::from_bytes(&[]), Err(Malformed::Length));
     let mut other = good;
     other[3] = b'2';
-    assert_eq!(
-        Packet::from_bytes(&other).and_then(|p| p.message()),
-        Err(Malformed::Magic)
-    );
+    assert_eq!(Packet::from_bytes(&other).and_then(|p| p.message()), Err(Malformed::Magic));
     let mut other = good;
     other[4] = 8;
-    assert_eq!(
-        Packet::from_bytes(&other).and_then(|p| p.message()),
-        Err(Malformed::Kind)
-    );
+    assert_eq!(Packet::from_bytes(&other).and_then(|p| p.message()), Err(Malformed::Kind));
 }
 
 proptest! {

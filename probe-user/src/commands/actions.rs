@@ -113,11 +113,7 @@ impl TestArgs {
     fn run(self) -> anyhow::Result<ExitCode> {
         let mut config = crate::features::load_config(&self.config)?;
         let lists = config.read_lists(true)?;
-        let rules = config
-            .features
-            .get::<heartprobe_actions::ActionSettings>()
-            .rules
-            .clone();
+        let rules = config.features.get::<heartprobe_actions::ActionSettings>().rules.clone();
         let Some(rule) = rules.iter().find(|rule| *rule.name == *self.rule) else {
             let names: Vec<_> = rules.iter().map(|rule| &*rule.name).collect();
             let error =
@@ -136,9 +132,7 @@ impl TestArgs {
         let fleet = config.fleet(&lists);
         let named = fleet.named(name).into_iter();
         let named = named.filter_map(|index| fleet.target(index));
-        let covered: Vec<_> = named
-            .filter(|target| rule.scope.contains(&fleet, target))
-            .collect();
+        let covered: Vec<_> = named.filter(|target| rule.scope.contains(&fleet, target)).collect();
         let target = match *covered {
             [target] => target,
             [] => {
@@ -183,10 +177,8 @@ impl TestArgs {
             return Ok(refuse(&error));
         }
         // A test sets the state that it prints, so that `--end` undoes the test before it.
-        let context = DeliveryContext {
-            inherited: Some(AdminState::Ready),
-            ..DeliveryContext::default()
-        };
+        let context =
+            DeliveryContext { inherited: Some(AdminState::Ready), ..DeliveryContext::default() };
         runtime()?.block_on(rule.action.carry_out(event, &context))?;
         stdout::print(format!("done: {what}\n"))?;
         Ok(ExitCode::SUCCESS)
@@ -219,10 +211,7 @@ impl TestArgs {
             rule: Rule::Deadline.name().to_owned(),
             reason: Rule::Deadline.explanation().to_owned(),
             withdrawn: 0,
-            summary: format!(
-                "rack=test: a test of the action {}; nothing is down",
-                rule.name
-            ),
+            summary: format!("rack=test: a test of the action {}; nothing is down", rule.name),
             cause: "a test".to_owned(),
             url: format!("{DEFAULT_URL}/incidents"),
             labels: [("rack".to_owned(), "test".to_owned())].into(),
@@ -237,11 +226,7 @@ impl TestArgs {
         };
         incident_event(
             &rule.name,
-            if self.end {
-                ActionPhase::End
-            } else {
-                ActionPhase::Start
-            },
+            if self.end { ActionPhase::End } else { ActionPhase::Start },
             report,
             false,
         )
@@ -255,17 +240,11 @@ impl TestArgs {
             (ActionPhase::Start, State::Up.into(), wrong)
         };
         let id = fleet.id_of(target);
-        let subject = match rule
-            .scope
-            .services
-            .first()
-            .filter(|_| rule.is_about_services())
-        {
+        let subject = match rule.scope.services.first().filter(|_| rule.is_about_services()) {
             None => Subject::Target(id),
-            Some(service) => Subject::Service(ServiceId {
-                target: id,
-                service: (&**service).into(),
-            }),
+            Some(service) => {
+                Subject::Service(ServiceId { target: id, service: (&**service).into() })
+            }
         };
         let mut event = ActionEvent::new(&rule.name, action, &subject, SystemTime::now());
         (event.from, event.to) = (Some(from), to);

@@ -75,10 +75,7 @@ impl ClientArgs {
     /// If the file has errors.
     pub fn http(&self) -> Result<HttpClient, config::Errors> {
         let file = self.http_config.as_deref();
-        file.map_or_else(
-            || Ok(HttpClient::default()),
-            heartprobe_http::client_config::load,
-        )
+        file.map_or_else(|| Ok(HttpClient::default()), heartprobe_http::client_config::load)
     }
 }
 
@@ -124,11 +121,7 @@ impl ApiClient {
     pub fn new(http: HttpClient, url: &str) -> Self {
         let url = url.trim_end_matches('/').to_owned();
         let other = (url != DEFAULT_URL).then(|| url.clone());
-        Self {
-            http,
-            url,
-            options: options([("--url", other)]),
-        }
+        Self { http, url, options: options([("--url", other)]) }
     }
 
     /// Returns the answer to a question.
@@ -185,11 +178,7 @@ impl ApiClient {
         let answer = timeout(ANSWER_TIMEOUT, self.http.send(request, MAX_ANSWER));
         let answer = async { Ok(answer.await??) };
         let mut answer = answer.await.map_err(|error| unanswered(url, &error))?;
-        if answer
-            .headers()
-            .get(CONTENT_ENCODING)
-            .is_some_and(|coding| coding == "gzip")
-        {
+        if answer.headers().get(CONTENT_ENCODING).is_some_and(|coding| coding == "gzip") {
             let mut plain = Vec::new();
             let gzipped = GzDecoder::new(&answer.body()[..]);
             gzipped.take(MAX_ANSWER as u64).read_to_end(&mut plain)?;
@@ -252,10 +241,7 @@ impl ApiClient {
                     )));
                 }
             }
-            let lines = rest
-                .iter()
-                .rposition(|&byte| byte == b'\n')
-                .map_or(0, |end| end + 1);
+            let lines = rest.iter().rposition(|&byte| byte == b'\n').map_or(0, |end| end + 1);
             stdout::print(String::from_utf8_lossy(rest.drain(..lines).as_slice()))?;
         }
     }
@@ -283,14 +269,7 @@ pub fn unanswered(url: &str, error: &anyhow::Error) -> anyhow::Error {
         Some(rustls::Error::InvalidMessage(_)) => {
             "its port expects no TLS: begin --url with http://"
         }
-        None if matches!(
-            http,
-            Some(HttpError::Exchange {
-                is_not_http: true,
-                ..
-            })
-        ) =>
-        {
+        None if matches!(http, Some(HttpError::Exchange { is_not_http: true, .. })) => {
             "its port expects TLS, or is not that of a monitor: begin --url with https://"
         }
         _ => {

@@ -54,11 +54,7 @@ impl AskArgs {
             Ok(answer) => answer,
             Err(error) => {
                 let code = refuse(&error);
-                return Ok(if self.fail_open {
-                    ExitCode::SUCCESS
-                } else {
-                    code
-                });
+                return Ok(if self.fail_open { ExitCode::SUCCESS } else { code });
             }
         };
         let of = |key: &str| answer[key].as_str().unwrap_or_default().to_owned();
@@ -68,10 +64,8 @@ impl AskArgs {
         let maintenance =
             maintenance.map_or_else(String::new, |why| format!("; in maintenance: {why}"));
         let paging = serde_json::from_value(answer["paging"].clone());
-        let paging = paging.map_or_else(
-            |_| String::new(),
-            |paging| format!(". {}", paging_sentence(&paging)),
-        );
+        let paging = paging
+            .map_or_else(|_| String::new(), |paging| format!(". {}", paging_sentence(&paging)));
         verdict_output::print(format!(
             "{group} {target}: {state} since {since}, {cause}{maintenance}{paging}\n"
         ))?;

@@ -62,20 +62,15 @@ impl BeatUrlsArgs {
                     || canonical.iter().any(|one| one == id)
             })
         };
-        let rows = jobs
-            .chain(services)
-            .filter(|(_, id, _)| is_wanted(id))
-            .filter_map(|(kind, id, subject)| {
+        let rows = jobs.chain(services).filter(|(_, id, _)| is_wanted(id)).filter_map(
+            |(kind, id, subject)| {
                 Some([
                     kind.to_owned(),
                     id,
-                    format!(
-                        "{}/{}",
-                        base.trim_end_matches('/'),
-                        settings.tokens.token(subject)?
-                    ),
+                    format!("{}/{}", base.trim_end_matches('/'), settings.tokens.token(subject)?),
                 ])
-            });
+            },
+        );
         match (&*rows.collect::<Vec<_>>(), self.name.is_some()) {
             ([], _) => return Ok(refuse(&anyhow::anyhow!("no such job or service has a URL"))),
             ([[.., url]], true) => stdout::line(url)?,
@@ -88,11 +83,6 @@ impl BeatUrlsArgs {
 /// Returns `HOST/NAME` with the label of each target that `HOST` means.
 fn canonical_ids(id: &str, fleet: &Fleet) -> Vec<String> {
     let (host, name) = id.rsplit_once('/').unwrap_or_default();
-    let hosts = fleet
-        .named(host)
-        .into_iter()
-        .filter_map(|host| fleet.target(host));
-    hosts
-        .map(|host| format!("{}/{name}", host.label()))
-        .collect()
+    let hosts = fleet.named(host).into_iter().filter_map(|host| fleet.target(host));
+    hosts.map(|host| format!("{}/{name}", host.label())).collect()
 }

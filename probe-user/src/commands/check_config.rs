@@ -110,11 +110,7 @@ impl CheckConfigArgs {
         stdout::print(ListTable(lists))?;
         let fleet = fleet.succeed(&Fleet::default(), &[]);
         let load = limits::load(&fleet, &config.transmit)?;
-        stdout::print(NetworkCost::of(
-            &fleet,
-            config.transmit.paths,
-            load.on_link(),
-        ))?;
+        stdout::print(NetworkCost::of(&fleet, config.transmit.paths, load.on_link()))?;
         for warning in incidents::warnings(&incidents, &fleet) {
             stdout::line(format_args!("warning: {warning}"))?;
         }
@@ -133,9 +129,7 @@ impl CheckConfigArgs {
         for warning in limits::warnings(&fleet, &load) {
             stdout::line(format_args!("warning: {warning}"))?;
         }
-        stdout::print(fmt::from_fn(|f| {
-            calendar::write(f, &config, &fleet, clock::unix_millis())
-        }))?;
+        stdout::print(fmt::from_fn(|f| calendar::write(f, &config, &fleet, clock::unix_millis())))?;
         for feature in &config.features.0 {
             stdout::print(fmt::from_fn(|f| feature.describe(&fleet, f)))?;
         }
@@ -254,11 +248,8 @@ impl ConfigReport<'_> {
             "monthly traffic per host",
         ];
         let mut rows = vec![headings.map(str::to_owned)];
-        for (class, &[v4, v6]) in config
-            .classes
-            .iter()
-            .zip(hosts)
-            .filter(|(_, hosts)| **hosts != [0, 0])
+        for (class, &[v4, v6]) in
+            config.classes.iter().zip(hosts).filter(|(_, hosts)| **hosts != [0, 0])
         {
             let (pings, beats) = (pings(class, [v4, v6]), beats(class, [v4, v6]));
             let of_pings = |text: String| {
@@ -269,17 +260,12 @@ impl ConfigReport<'_> {
                 (v4 + v6).to_string(),
                 of_pings(show(class.interval)),
                 of_pings(show(class.timeout)),
-                class
-                    .confirm_interval
-                    .map_or_else(|| "off".to_owned(), show),
+                class.confirm_interval.map_or_else(|| "off".to_owned(), show),
                 of_pings(show(class.time_to_miss(class.policy.critical_after.into()))),
                 of_pings(show(class.time_to_miss(class.policy.dead_after))),
                 format!("{:.1}", pings.packets),
                 // Each ping has a pong of the same size.
-                [pings * 2.0, beats]
-                    .into_iter()
-                    .sum::<Traffic>()
-                    .month(v4 + v6),
+                [pings * 2.0, beats].into_iter().sum::<Traffic>().month(v4 + v6),
             ]);
         }
         write_table(f, &rows, Alignment::Right)
@@ -288,30 +274,18 @@ impl ConfigReport<'_> {
     /// Writes how soon the end of a service is detected, by class and service; nothing without services.
     fn services(&self, f: &mut fmt::Formatter<'_>, hosts: &[[u64; 2]]) -> fmt::Result {
         let Self(config) = self;
-        let headings = [
-            "group",
-            "service",
-            "hosts",
-            "heartbeat every",
-            "critical within",
-            "dead within",
-        ];
+        let headings =
+            ["group", "service", "hosts", "heartbeat every", "critical within", "dead within"];
         let mut rows = vec![headings.map(str::to_owned)];
         let mut tight = Vec::new();
-        for (class, &[v4, v6]) in config
-            .classes
-            .iter()
-            .zip(hosts)
-            .filter(|(_, hosts)| **hosts != [0, 0])
+        for (class, &[v4, v6]) in
+            config.classes.iter().zip(hosts).filter(|(_, hosts)| **hosts != [0, 0])
         {
             for expected in class.services.iter() {
                 let limits = expected.policy.limits(0);
                 let time = |nanos| show(Duration::from_nanos(nanos));
-                let asked = if expected.policy.timeout == 0 {
-                    ", or as its sender asks"
-                } else {
-                    ""
-                };
+                let asked =
+                    if expected.policy.timeout == 0 { ", or as its sender asks" } else { "" };
                 let group = &config.groups[class.group as usize].name;
                 // A long session has one beat per timeout by design.
                 if !limits.is_long_session() && limits.interval * BEATS_A_SESSION > limits.timeout {
@@ -352,9 +326,8 @@ impl ConfigReport<'_> {
         let unwatched = classes.filter(|(class, hosts)| {
             !class.pinged && class.services.is_empty() && **hosts != [0, 0]
         });
-        let groups: BTreeSet<_> = unwatched
-            .map(|(class, _)| &config.groups[class.group as usize].name)
-            .collect();
+        let groups: BTreeSet<_> =
+            unwatched.map(|(class, _)| &config.groups[class.group as usize].name).collect();
         for group in groups {
             writeln!(
                 f,
@@ -463,10 +436,7 @@ fn pings(class: &Class, [v4, v6]: [u64; 2]) -> Traffic {
         Some(HttpQuery { tls: None, .. }) => 5.0,
         Some(_) => 27.0,
     };
-    Traffic {
-        bits: pings.bits * times,
-        ..pings
-    }
+    Traffic { bits: pings.bits * times, ..pings }
 }
 
 /// Returns the beats of the IPv4 and IPv6 hosts of a class.

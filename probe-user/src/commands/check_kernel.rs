@@ -27,12 +27,7 @@ pub struct CheckKernelArgs {
 }
 
 /// The smallest maps: nothing is probed.
-const SIZES: MapSizes = MapSizes {
-    targets: 1,
-    services: 1,
-    classes: 1,
-    hops: 1,
-};
+const SIZES: MapSizes = MapSizes { targets: 1, services: 1, classes: 1, hops: 1 };
 
 impl CheckKernelArgs {
     /// Runs the command.
@@ -59,18 +54,10 @@ impl CheckKernelArgs {
             ]);
         }
         let took: Duration = programs.iter().map(|check| check.took).sum();
-        stdout::line(format_args!(
-            "{}\nverified in {:.2} s",
-            columns(&rows),
-            took.as_secs_f32()
-        ))?;
+        stdout::line(format_args!("{}\nverified in {:.2} s", columns(&rows), took.as_secs_f32()))?;
         let (mut kernel, loader) = Kernel::create(SIZES)?;
         kernel.set_programs(loader.load()?);
-        let smallest = FleetSize {
-            targets: SIZES.targets,
-            services: SIZES.services,
-            groups: 1,
-        };
+        let smallest = FleetSize { targets: SIZES.targets, services: SIZES.services, groups: 1 };
         if let Err(error) = kernel.pages().grow(smallest) {
             stdout::line(format_args!(
                 "maps: they cannot grow, so sockets receive all replies: {error:#}"
@@ -97,11 +84,7 @@ impl CheckKernelArgs {
         if !self.interfaces.is_empty() {
             all_well &= check_interfaces(&mut kernel, &mut transmitter, &self.interfaces)?;
         }
-        Ok(if all_well {
-            ExitCode::SUCCESS
-        } else {
-            ExitCode::FAILURE
-        })
+        Ok(if all_well { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 }
 
@@ -111,9 +94,7 @@ fn check_interfaces(
     transmitter: &mut Result<Transmitter, String>,
     names: &[String],
 ) -> anyhow::Result<bool> {
-    let network = heartprobe_os::program::runtime()?
-        .block_on(network::follow())
-        .network;
+    let network = heartprobe_os::program::runtime()?.block_on(network::follow()).network;
     let network = network.borrow().clone();
     let mut all_well = true;
     let mut notes = Vec::new();

@@ -68,11 +68,7 @@ fn status(report: &ClusterReport) -> (String, bool) {
         };
         let connected = match member {
             MemberReport { indirect: true, .. } => "only through others".to_owned(),
-            MemberReport {
-                live: true,
-                heard: false,
-                ..
-            } => "only by UDP".to_owned(),
+            MemberReport { live: true, heard: false, .. } => "only by UDP".to_owned(),
             member => yes_or_no(member.live),
         };
         rows.push([
@@ -84,14 +80,8 @@ fn status(report: &ClusterReport) -> (String, bool) {
         ]);
     }
     let table = fmt::from_fn(|f| write_table(f, &rows, Alignment::Left));
-    let ClusterReport {
-        monitor, targets, ..
-    } = report;
-    let quorum = if report.quorum {
-        "yes"
-    } else {
-        "no, so no host can be dead here"
-    };
+    let ClusterReport { monitor, targets, .. } = report;
+    let quorum = if report.quorum { "yes" } else { "no, so no host can be dead here" };
     let leader = report.leader.as_deref().unwrap_or("none");
     let unheard = report.unheard.as_ref();
     let unheard = unheard.map_or_else(String::new, |unheard| format!("wrong: {unheard}\n"));
@@ -119,9 +109,7 @@ fn clock(offset: Option<i64>) -> String {
 /// Shows the votes on targets. Returns whether all of them are good.
 fn votes(targets: &[TargetReport]) -> (String, bool) {
     let show = |target: &TargetReport| {
-        let TargetReport {
-            id, state, since, ..
-        } = target;
+        let TargetReport { id, state, since, .. } = target;
         let mut rows = vec![["monitor", "vote"].map(str::to_owned)];
         rows.extend(target.votes.iter().map(|vote| {
             let state = vote.state.as_deref().unwrap_or("none");
@@ -131,10 +119,7 @@ fn votes(targets: &[TargetReport]) -> (String, bool) {
         let maintenance = target.maintenance.as_ref();
         let maintenance =
             maintenance.map_or_else(String::new, |why| format!("in maintenance: {why}\n"));
-        format!(
-            "{id}: {state} since {since}: {}\n{maintenance}{table}",
-            target.cause
-        )
+        format!("{id}: {state} since {since}: {}\n{maintenance}{table}", target.cause)
     };
     let is_good = |target: &TargetReport| {
         let good = [State::Up, State::Overloaded].map(State::name);

@@ -25,10 +25,7 @@ impl TooOld {
             }
             _ => return None,
         };
-        Some(Self {
-            url: url.to_owned(),
-            unknown: unknown.map(str::to_owned),
-        })
+        Some(Self { url: url.to_owned(), unknown: unknown.map(str::to_owned) })
     }
 
     /// Returns whether an error says that the monitor does not know this parameter or state.

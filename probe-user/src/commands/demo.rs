@@ -138,13 +138,7 @@ impl Demo {
         let listener = listener.into_std()?;
         let monitor = monitor::start(&network, &config, &storage.path, listener, story.clone())
             .context("starting the monitor")?;
-        Ok(Self {
-            story,
-            monitor,
-            hosts,
-            _network: network,
-            _storage: storage,
-        })
+        Ok(Self { story, monitor, hosts, _network: network, _storage: storage })
     }
 
     /// Waits for the monitor first, so that a slow start skips no part of the story.

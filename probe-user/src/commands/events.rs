@@ -156,10 +156,8 @@ impl PrintedEvents {
         let oldest = page.last().map_or(0, |listed| listed.event.time);
         let start = *self.start.get_or_insert(oldest);
         let steps = page.iter().filter_map(|listed| listed.action.as_ref());
-        let known = std::mem::replace(
-            &mut self.actions,
-            steps.map(|step| step.id.clone()).collect(),
-        );
+        let known =
+            std::mem::replace(&mut self.actions, steps.map(|step| step.id.clone()).collect());
         page.retain(|listed| match &listed.action {
             Some(step) => listed.event.time >= start && !known.contains(&step.id),
             None => listed.event.id > self.last_id,
@@ -208,28 +206,25 @@ fn list(page: &EventPage<ListedEvent>) -> (String, bool) {
 /// Returns them as people read them: the newest last.
 fn text(events: &[ListedEvent]) -> String {
     let name = |state: Option<State>| state.map_or("-", State::name);
-    let rows = events
-        .iter()
-        .rev()
-        .map(|ListedEvent { event, action, .. }| {
-            let service = event.service.iter().map(|service| format!(" {service}"));
-            [
-                humantime::format_rfc3339_seconds(event.happened()).to_string(),
-                event.group.to_string(),
-                format!("{}{}", event.target, service.collect::<String>()),
-                // The same state again is a trace, not another death.
-                if action.is_some() {
-                    "action".to_owned()
-                } else if event.is_maintenance() {
-                    "maintenance".to_owned()
-                } else if event.from == event.to {
-                    format!("still {}", name(event.to))
-                } else {
-                    format!("{} -> {}", name(event.from), name(event.to))
-                },
-                event.explanation(),
-            ]
-        });
+    let rows = events.iter().rev().map(|ListedEvent { event, action, .. }| {
+        let service = event.service.iter().map(|service| format!(" {service}"));
+        [
+            humantime::format_rfc3339_seconds(event.happened()).to_string(),
+            event.group.to_string(),
+            format!("{}{}", event.target, service.collect::<String>()),
+            // The same state again is a trace, not another death.
+            if action.is_some() {
+                "action".to_owned()
+            } else if event.is_maintenance() {
+                "maintenance".to_owned()
+            } else if event.from == event.to {
+                format!("still {}", name(event.to))
+            } else {
+                format!("{} -> {}", name(event.from), name(event.to))
+            },
+            event.explanation(),
+        ]
+    });
     let rows: Vec<_> = rows.collect();
     fmt::from_fn(|f| write_table(f, &rows, Alignment::Left)).to_string()
 }

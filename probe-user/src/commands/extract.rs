@@ -22,14 +22,8 @@ const MANUAL: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/docs.rs"));
 const APPENDICES: [(&str, &[u8]); 4] = [
     ("CHANGELOG.md", include_bytes!("../../../CHANGELOG.md")),
     ("SECURITY.md", include_bytes!("../../../SECURITY.md")),
-    (
-        "examples/beat.py",
-        include_bytes!("../../../examples/beat.py"),
-    ),
-    (
-        "examples/beat.sh",
-        include_bytes!("../../../examples/beat.sh"),
-    ),
+    ("examples/beat.py", include_bytes!("../../../examples/beat.py")),
+    ("examples/beat.sh", include_bytes!("../../../examples/beat.sh")),
 ];
 
 /// Paths that the manual links to, and that are of use only with the sources.
@@ -124,20 +118,11 @@ impl ExtractArgs {
         match name {
             // There are no sources to build from, so it names the released image.
             COMPOSE | HOST_COMPOSE => text
-                .replace(
-                    "    build: {context: ../.., dockerfile: Containerfile}\n",
-                    "",
-                )
-                .replace(
-                    "localhost/heartprobe}",
-                    &format!("localhost/heartprobe:{VERSION}}}"),
-                )
+                .replace("    build: {context: ../.., dockerfile: Containerfile}\n", "")
+                .replace("localhost/heartprobe}", &format!("localhost/heartprobe:{VERSION}}}"))
                 .into(),
             CHART => text
-                .replace(
-                    "version: 0.0.0",
-                    &format!("version: {VERSION}\nappVersion: {VERSION}"),
-                )
+                .replace("version: 0.0.0", &format!("version: {VERSION}\nappVersion: {VERSION}"))
                 .into(),
             _ if name.ends_with(".service") => text.replace(PROGRAM, &self.program).into(),
             _ => text.into(),
@@ -196,11 +181,7 @@ mod tests {
     use super::*;
 
     fn extract(folder: &Path, program: &str, force: bool) -> anyhow::Result<()> {
-        let args = ExtractArgs {
-            folder: folder.to_owned(),
-            program: program.to_owned(),
-            force,
-        };
+        let args = ExtractArgs { folder: folder.to_owned(), program: program.to_owned(), force };
         args.write()
     }
 
@@ -247,15 +228,9 @@ mod tests {
             .map(|name| fs::read_to_string(folder.path().join(name)).unwrap());
         let image = format!("image: ${{HEARTPROBE_IMAGE:-localhost/heartprobe:{VERSION}}}\n");
         for compose in [bridge, host] {
-            assert!(
-                compose.contains(&image) && !compose.contains("build:"),
-                "{compose}"
-            );
+            assert!(compose.contains(&image) && !compose.contains("build:"), "{compose}");
         }
-        assert!(
-            chart.contains(&format!("\nversion: {VERSION}\n")),
-            "{chart}"
-        );
+        assert!(chart.contains(&format!("\nversion: {VERSION}\n")), "{chart}");
     }
 
     #[test]
@@ -282,10 +257,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         extract(folder.path(), "/opt/heartprobe", false).unwrap();
         let unit = fs::read_to_string(folder.path().join("heartprobe-agent.service")).unwrap();
-        assert!(
-            unit.contains("\nExecStart=/opt/heartprobe agent "),
-            "{unit}"
-        );
+        assert!(unit.contains("\nExecStart=/opt/heartprobe agent "), "{unit}");
         for bad in ["heartprobe", "/a b", "/a%h", "/home/ann/.cargo/bin/a"] {
             assert!(parse_program(bad).is_err(), "{bad}");
         }

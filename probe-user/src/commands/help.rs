@@ -8,15 +8,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Start", &["demo", "run"]),
     (
         "Configure",
-        &[
-            "init",
-            "import",
-            "keygen",
-            "check-config",
-            "beat-urls",
-            "extract",
-            "generate",
-        ],
+        &["init", "import", "keygen", "check-config", "beat-urls", "extract", "generate"],
     ),
     (
         "Watch the fleet",
@@ -33,15 +25,9 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "report",
         ],
     ),
-    (
-        "Operate the monitor",
-        &["maintenance", "actions", "cluster", "health"],
-    ),
+    ("Operate the monitor", &["maintenance", "actions", "cluster", "health"]),
     ("On the hosts", &["agent", "reflect", "beat", "guard"]),
-    (
-        "Test and diagnose",
-        &["ping", "check-kernel", "replay", "simulate", "version"],
-    ),
+    ("Test and diagnose", &["ping", "check-kernel", "replay", "simulate", "version"]),
 ];
 
 /// The end of the help and of the main man page.

@@ -62,17 +62,14 @@ impl IncidentsArgs {
     pub fn run(self) -> anyhow::Result<ExitCode> {
         if let Some(id) = &self.id {
             let path = format!("incidents/{}", utf8_percent_encode(id, NON_ALPHANUMERIC));
-            return self.api.get(&path, |incident| {
-                (detail::text(incident, &ZonedDateTime::now()), true)
-            });
+            return self
+                .api
+                .get(&path, |incident| (detail::text(incident, &ZonedDateTime::now()), true));
         }
         let show: fn(&IncidentPage) -> (String, bool) = match self.since {
-            Some(_) => |page| {
-                (
-                    text(page, &ZonedDateTime::now(), "no incident in this period\n"),
-                    true,
-                )
-            },
+            Some(_) => {
+                |page| (text(page, &ZonedDateTime::now(), "no incident in this period\n"), true)
+            }
             None => |page| {
                 (
                     text(
@@ -121,17 +118,8 @@ fn text(page: &IncidentPage, now: &ZonedDateTime, none: &str) -> String {
 /// Returns the columns of a [`row`].
 fn head(now: &ZonedDateTime) -> [String; 8] {
     let when = format!("when ({})", zone_name(now));
-    [
-        when.as_str(),
-        "severity",
-        "kind",
-        "scope",
-        "affected",
-        "id",
-        "rule",
-        "initial cause",
-    ]
-    .map(str::to_owned)
+    [when.as_str(), "severity", "kind", "scope", "affected", "id", "rule", "initial cause"]
+        .map(str::to_owned)
 }
 
 /// Prefers `Europe/Berlin` to `CET`, which is wrong for half of the year.
@@ -144,12 +132,7 @@ fn row(incident: &IncidentReport, now: &ZonedDateTime) -> [String; 8] {
     [
         period(incident, now),
         incident.severity.name().to_owned(),
-        if incident.is_of_restarts() {
-            "restarted"
-        } else {
-            incident.kind.name()
-        }
-        .to_owned(),
+        if incident.is_of_restarts() { "restarted" } else { incident.kind.name() }.to_owned(),
         incident.subject.clone(),
         match (incident.kind, &incident.until) {
             (IncidentKind::Job, _) if !incident.scope.starts_with("job=*/") => "1 job".to_owned(),
@@ -165,15 +148,8 @@ fn row(incident: &IncidentReport, now: &ZonedDateTime) -> [String; 8] {
 }
 
 fn table<const N: usize>(rows: &[[String; N]], has_more: bool) -> String {
-    let more = if has_more {
-        "there are more; --limit shows up to 1000\n"
-    } else {
-        ""
-    };
-    format!(
-        "{}{more}",
-        fmt::from_fn(|f| write_table(f, rows, Alignment::Left))
-    )
+    let more = if has_more { "there are more; --limit shows up to 1000\n" } else { "" };
+    format!("{}{more}", fmt::from_fn(|f| write_table(f, rows, Alignment::Left)))
 }
 
 /// Returns a time of the API in the zone of `now`.
@@ -185,17 +161,11 @@ fn local(time: &str, now: &ZonedDateTime) -> ZonedDateTime {
 /// Returns `22:05 to 22:13` or `since 22:05`. A time has its date if that is not the one before it, or today's.
 fn period(incident: &IncidentReport, now: &ZonedDateTime) -> String {
     let show = |time: &ZonedDateTime, known: &ZonedDateTime| {
-        time.strftime(if time.date() == known.date() {
-            "%H:%M"
-        } else {
-            "%F %H:%M"
-        })
-        .to_string()
+        time.strftime(if time.date() == known.date() { "%H:%M" } else { "%F %H:%M" }).to_string()
     };
     let since = local(&incident.since, now);
-    let [start, end] = incident
-        .are_only_noticed()
-        .map(|is_noticed| if is_noticed { " (noticed)" } else { "" });
+    let [start, end] =
+        incident.are_only_noticed().map(|is_noticed| if is_noticed { " (noticed)" } else { "" });
     match &incident.until {
         Some(until) => {
             let open = match incident.ended {
@@ -231,16 +201,12 @@ mod tests {
             let report = IncidentReport {
                 since: "2026-01-30T21:05:00Z".into(),
                 until: until.map(Into::into),
-                ended: until
-                    .filter(|_| now.starts_with("2026-01-31"))
-                    .map(Into::into),
+                ended: until.filter(|_| now.starts_with("2026-01-31")).map(Into::into),
                 ..(&incident("a")).into()
             };
             period(
                 &report,
-                &now.parse::<Timestamp>()
-                    .unwrap()
-                    .to_zoned_datetime(TimeZone::fixed(offset(1))),
+                &now.parse::<Timestamp>().unwrap().to_zoned_datetime(TimeZone::fixed(offset(1))),
             )
         };
         assert_eq!(at("2026-01-30T22:00:00Z", None), "since 22:05");

@@ -108,9 +108,6 @@ mod tests {
         let file = folder.path().join("heartprobe.yml");
         create(&file).unwrap();
         fs::write(&file, CONFIG.replace("\n#  ", "\n  ")).unwrap();
-        assert_eq!(
-            crate::features::load_config(&file).unwrap().targets.len(),
-            3 + 254
-        );
+        assert_eq!(crate::features::load_config(&file).unwrap().targets.len(), 3 + 254);
     }
 }

@@ -45,10 +45,7 @@ fn duration(seconds: Option<f64>) -> String {
 
 fn list(page: &JobPage) -> (String, bool) {
     if page.jobs.is_empty() {
-        return (
-            "no job is configured; see docs/reference/jobs.md\n".to_owned(),
-            true,
-        );
+        return ("no job is configured; see docs/reference/jobs.md\n".to_owned(), true);
     }
     let row = |job: &JobReport| {
         [
@@ -56,11 +53,7 @@ fn list(page: &JobPage) -> (String, bool) {
             format!(
                 "{}{}",
                 job.state.name(),
-                if job.maintenance {
-                    ", in maintenance"
-                } else {
-                    ""
-                }
+                if job.maintenance { ", in maintenance" } else { "" }
             ),
             job.schedule.clone(),
             time(job.last_success.as_deref()),
@@ -70,16 +63,7 @@ fn list(page: &JobPage) -> (String, bool) {
         ]
     };
     let mut rows = vec![
-        [
-            "job",
-            "state",
-            "schedule",
-            "last success",
-            "usually",
-            "due",
-            "fault",
-        ]
-        .map(str::to_owned),
+        ["job", "state", "schedule", "last success", "usually", "due", "fault"].map(str::to_owned),
     ];
     rows.extend(page.jobs.iter().map(row));
     let more = if page.next.is_some() {
@@ -89,18 +73,12 @@ fn list(page: &JobPage) -> (String, bool) {
     };
     let table = fmt::from_fn(|f| write_table(f, &rows, Alignment::Left));
     let refusals = fmt::from_fn(|f| write_refusals(f, page));
-    (
-        format!("{table}{more}{refusals}"),
-        page.jobs.iter().all(|job| job.fault.is_none()),
-    )
+    (format!("{table}{more}{refusals}"), page.jobs.iter().all(|job| job.fault.is_none()))
 }
 
 fn with_runs(page: &JobPage) -> (String, bool) {
     if page.jobs.is_empty() {
-        return (
-            "there is no such job; to list all, run: heartprobe jobs\n".to_owned(),
-            false,
-        );
+        return ("there is no such job; to list all, run: heartprobe jobs\n".to_owned(), false);
     }
     let row = |job: &JobReport, run: &JobRun| {
         let result = match (run.succeeded, run.exit_status) {
@@ -118,11 +96,7 @@ fn with_runs(page: &JobPage) -> (String, bool) {
         ]
     };
     let mut rows = vec![["job", "started", "ended", "took", "result"].map(str::to_owned)];
-    rows.extend(
-        page.jobs
-            .iter()
-            .flat_map(|job| job.runs.iter().map(move |run| row(job, run))),
-    );
+    rows.extend(page.jobs.iter().flat_map(|job| job.runs.iter().map(move |run| row(job, run))));
     let (jobs, is_well) = list(page);
     (
         format!(
@@ -138,10 +112,7 @@ fn write_refusals(f: &mut fmt::Formatter<'_>, page: &JobPage) -> fmt::Result {
     for job in &page.jobs {
         if let Some(refusal) = &job.refusal {
             let (id, at, reason) = (&job.id, time(Some(&refusal.time)), &refusal.reason);
-            writeln!(
-                f,
-                "warning: a request for {id} was refused at {at}: {reason}"
-            )?;
+            writeln!(f, "warning: a request for {id} was refused at {at}: {reason}")?;
         }
     }
     Ok(())

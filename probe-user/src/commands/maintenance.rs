@@ -43,11 +43,7 @@ enum MaintenanceCommand {
         #[arg(long, value_name = "ID", conflicts_with_all = ["hosts", "start", "cron"])]
         incident: Option<String>,
         /// How long it lasts, up to 30 days
-        #[arg(
-            long = "for",
-            value_name = "DURATION",
-            required_unless_present = "until_up"
-        )]
+        #[arg(long = "for", value_name = "DURATION", required_unless_present = "until_up")]
         duration: Option<String>,
         /// In place of --for: mark the hosts that are down now as known dead, each until it is up again
         #[arg(long, conflicts_with_all = ["duration", "start", "cron"])]
@@ -85,13 +81,10 @@ struct EndArgs {
 
 impl EndArgs {
     fn run(self, query: &str) -> anyhow::Result<ExitCode> {
-        let path = format!(
-            "maintenance/{}{query}",
-            utf8_percent_encode(&self.hosts, NON_ALPHANUMERIC)
-        );
+        let path =
+            format!("maintenance/{}{query}", utf8_percent_encode(&self.hosts, NON_ALPHANUMERIC));
         let show = |ended: &Vec<_>| with_warning(ended_text(ended), ended);
-        self.api
-            .send(Method::DELETE, &path, Vec::new().into(), show)
+        self.api.send(Method::DELETE, &path, Vec::new().into(), show)
     }
 }
 
@@ -139,9 +132,9 @@ impl MaintenanceArgs {
                 };
                 api.send(Method::POST, "maintenance", body.into(), show)
             }
-            MaintenanceCommand::List(api) => api.get("maintenance?planned=true", |all: &Vec<_>| {
-                (table(all), true)
-            }),
+            MaintenanceCommand::List(api) => {
+                api.get("maintenance?planned=true", |all: &Vec<_>| (table(all), true))
+            }
             MaintenanceCommand::End(args) => args.run(""),
             MaintenanceCommand::Cancel(args) => args.run("?planned=true"),
         }
@@ -165,9 +158,7 @@ fn names(window: &MaintenanceReport) -> String {
         return covers.clone();
     }
     let first = window.first.iter();
-    let names: Vec<_> = first
-        .map(|id| format!("{}/{}", id.group, id.target))
-        .collect();
+    let names: Vec<_> = first.map(|id| format!("{}/{}", id.group, id.target)).collect();
     match window.targets.saturating_sub(names.len()) {
         0 => names.join(", "),
         others => format!("{} and {others} more", names.join(", ")),
@@ -188,32 +179,17 @@ fn table(windows: &[MaintenanceReport]) -> String {
     if windows.is_empty() {
         return "no host is in maintenance\n".to_owned();
     }
-    let mut rows = vec![
-        [
-            "id", "hosts", "targets", "until", "reason", "begins", "repeats",
-        ]
-        .map(str::to_owned),
-    ];
+    let mut rows =
+        vec![["id", "hosts", "targets", "until", "reason", "begins", "repeats"].map(str::to_owned)];
     rows.extend(windows.iter().map(|window| {
         let repeats = window.cron.as_ref().zip(window.time_zone.as_ref());
         [
             window.id.clone(),
             window.hosts.clone(),
-            window
-                .covers
-                .clone()
-                .unwrap_or_else(|| window.targets.to_string()),
-            if window.until_up {
-                "up".to_owned()
-            } else {
-                window.until.clone()
-            },
+            window.covers.clone().unwrap_or_else(|| window.targets.to_string()),
+            if window.until_up { "up".to_owned() } else { window.until.clone() },
             window.reason.clone(),
-            if window.planned {
-                window.since.clone()
-            } else {
-                "has begun".to_owned()
-            },
+            if window.planned { window.since.clone() } else { "has begun".to_owned() },
             repeats.map_or_else(|| "-".to_owned(), |(cron, zone)| format!("{cron} ({zone})")),
         ]
     }));

@@ -44,17 +44,11 @@ impl MeshArgs {
         let scope = self.from.as_deref().and_then(|from| from.split_once("<>"));
         let zones = match scope.filter(|_| self.to.is_none()) {
             Some((from, to)) => [Some(from), Some(to)],
-            None => [
-                self.from.as_deref(),
-                self.to.as_deref().or(self.from.as_deref()),
-            ],
+            None => [self.from.as_deref(), self.to.as_deref().or(self.from.as_deref())],
         };
         let [from, to] =
             zones.map(|zone| zone.filter(|zone| !zone.ends_with('*')).map(str::to_owned));
-        self.api.get(
-            &format!("mesh?{}", query([("from", from), ("to", to)])),
-            show,
-        )
+        self.api.get(&format!("mesh?{}", query([("from", from), ("to", to)])), show)
     }
 }
 
@@ -146,15 +140,9 @@ fn grid(matrix: &Matrix, title: &str, value: impl Fn(&MatrixCell) -> String) -> 
 fn worst_paths(matrix: &Matrix) -> String {
     let mut cells: Vec<_> = matrix.cells.iter().collect();
     let slowness = |cell: &MatrixCell| {
-        cell.delay_seconds
-            .zip(cell.usual_delay_seconds)
-            .map_or(0.0, |(now, usual)| now - usual)
+        cell.delay_seconds.zip(cell.usual_delay_seconds).map_or(0.0, |(now, usual)| now - usual)
     };
-    cells.sort_by(|a, b| {
-        b.loss
-            .total_cmp(&a.loss)
-            .then(slowness(b).total_cmp(&slowness(a)))
-    });
+    cells.sort_by(|a, b| b.loss.total_cmp(&a.loss).then(slowness(b).total_cmp(&slowness(a))));
     let mut rows =
         vec![["from", "to", "loss", "delay", "usually", "pairs of hosts"].map(str::to_owned)];
     rows.extend(cells.iter().take(LISTED).filter_map(|cell| {
@@ -168,11 +156,7 @@ fn worst_paths(matrix: &Matrix) -> String {
         ])
     }));
     let table = fmt::from_fn(|f| write_table(f, &rows, Alignment::Left));
-    format!(
-        "the worst {} of {} measured paths:\n{table}",
-        rows.len() - 1,
-        cells.len()
-    )
+    format!("the worst {} of {} measured paths:\n{table}", rows.len() - 1, cells.len())
 }
 
 fn worst_pairs(pairs: &[HostPair]) -> String {

@@ -49,19 +49,15 @@ pub async fn draw(
         }
     };
     let api = ApiClient::new(HttpClient::default(), DEFAULT_URL);
-    top::draw_until(&mut terminal, api, mode, inputs, end)
-        .await
-        .unwrap();
+    top::draw_until(&mut terminal, api, mode, inputs, end).await.unwrap();
     terminal
 }
 
 /// Returns the cells of a terminal as SVG, on a dark background.
 fn svg(buffer: &Buffer) -> String {
     let place = |cells: u16, size: f64| MARGIN + f64::from(cells) * size;
-    let (width, height) = (
-        place(buffer.area.width, WIDTH) + MARGIN,
-        place(buffer.area.height, HEIGHT) + MARGIN,
-    );
+    let (width, height) =
+        (place(buffer.area.width, WIDTH) + MARGIN, place(buffer.area.height, HEIGHT) + MARGIN);
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width:.0} {height:.0}\" font-size=\"14\" \
          font-family=\"'DejaVu Sans Mono', Menlo, Consolas, monospace\">\n\
@@ -89,11 +85,7 @@ fn svg(buffer: &Buffer) -> String {
             if !text.is_empty() {
                 let (places, y) = (places.join(" "), place(line, HEIGHT) - 4.0);
                 let style = style(run[0].1);
-                writeln!(
-                    svg,
-                    "<text {style} y=\"{y:.1}\" x=\"{places}\">{text}</text>"
-                )
-                .unwrap();
+                writeln!(svg, "<text {style} y=\"{y:.1}\" x=\"{places}\">{text}</text>").unwrap();
             }
         }
     }
@@ -110,15 +102,7 @@ fn style(cell: &Cell) -> String {
         Color::DarkGray => "#8b949e",
         _ => "#e6edf3",
     };
-    let weight = if cell.modifier.contains(Modifier::BOLD) {
-        " font-weight=\"bold\""
-    } else {
-        ""
-    };
-    let dim = if cell.modifier.contains(Modifier::DIM) {
-        " opacity=\"0.6\""
-    } else {
-        ""
-    };
+    let weight = if cell.modifier.contains(Modifier::BOLD) { " font-weight=\"bold\"" } else { "" };
+    let dim = if cell.modifier.contains(Modifier::DIM) { " opacity=\"0.6\"" } else { "" };
     format!("fill=\"{colour}\"{weight}{dim}")
 }

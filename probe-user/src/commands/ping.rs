@@ -122,11 +122,7 @@ impl PingArgs {
             Ok(checked) => checked,
             Err(error) => return Ok(refuse(&error)),
         };
-        let pace = PingPace {
-            count: self.count,
-            interval: self.interval,
-            timeout: self.timeout,
-        };
+        let pace = PingPace { count: self.count, interval: self.interval, timeout: self.timeout };
         if self.flags.is_connection() {
             let connector = Connector {
                 hosts,
@@ -145,11 +141,7 @@ impl PingArgs {
 
     /// Returns the hosts, the key and how pings leave, if the arguments are valid.
     fn check(&self) -> anyhow::Result<(Vec<PingedHost>, Key, Via)> {
-        let probe = if self.flags.is_connection() {
-            Probe::Tcp
-        } else {
-            Probe::Heartprobe
-        };
+        let probe = if self.flags.is_connection() { Probe::Tcp } else { Probe::Heartprobe };
         anyhow::ensure!(
             self.timeout <= probe.max_timeout(),
             "--timeout must be at most 4s, or 1m with --tcp and --http"
@@ -158,12 +150,8 @@ impl PingArgs {
             self.timeout <= self.interval.saturating_mul(MAX_IN_FLIGHT),
             "no more than {MAX_IN_FLIGHT} pings to a host can be in flight: make --interval longer or --timeout shorter"
         );
-        let http = self
-            .http_config
-            .as_deref()
-            .map(probe_config::load)
-            .transpose()?
-            .unwrap_or_default();
+        let http =
+            self.http_config.as_deref().map(probe_config::load).transpose()?.unwrap_or_default();
         let hosts = self.hosts.iter().map(|host| self.resolve(host, &http));
         let hosts = hosts.collect::<anyhow::Result<_>>()?;
         let key = self.key.as_deref().map(keys::read).transpose()?;
@@ -182,10 +170,7 @@ impl PingArgs {
 
     fn family(&self) -> AddressFamily {
         let of_source = self.source_address.map(AddressFamily::of);
-        self.flags
-            .family()
-            .or(of_source)
-            .unwrap_or(AddressFamily::Any)
+        self.flags.family().or(of_source).unwrap_or(AddressFamily::Any)
     }
 
     const fn probe(&self) -> ProbeKind {
@@ -211,14 +196,8 @@ impl PingArgs {
             !self.icmp || port.is_none(),
             "{text} has a port, but ICMP has none; remove it"
         );
-        let usual = if self.stamp {
-            STAMP_PORT
-        } else {
-            REFLECTOR_PORT
-        };
-        let port = port
-            .or(http.as_ref().map(HttpQuery::usual_port))
-            .unwrap_or(usual);
+        let usual = if self.stamp { STAMP_PORT } else { REFLECTOR_PORT };
+        let port = port.or(http.as_ref().map(HttpQuery::usual_port)).unwrap_or(usual);
         let dns_name = match kind {
             AddressKind::Name(name) => Some(name.to_owned()),
             _ => None,
@@ -237,22 +216,15 @@ impl PingArgs {
         };
         let of_family = |address: &SocketAddr| self.family().admits(address.ip());
         let found: Vec<SocketAddr> = found.into_iter().filter(of_family).collect();
-        let usable = found
-            .iter()
-            .find(|address| address::usable(address.ip()).is_ok());
+        let usable = found.iter().find(|address| address::usable(address.ip()).is_ok());
         let address = usable.or(found.first()).with_context(|| {
-            let family = if self.family() == AddressFamily::Ipv4 {
-                "IPv4"
-            } else {
-                "IPv6"
-            };
+            let family = if self.family() == AddressFamily::Ipv4 { "IPv4" } else { "IPv6" };
             format!("{text} has no {family} address")
         })?;
         address::usable(address.ip())
             .map_err(|reason| anyhow::anyhow!("cannot ping {text}: {reason}"))?;
         anyhow::ensure!(
-            self.source_address
-                .is_none_or(|source| source.is_ipv4() == address.is_ipv4()),
+            self.source_address.is_none_or(|source| source.is_ipv4() == address.is_ipv4()),
             "--source-address and {text} are of different address families"
         );
         let mut host = PingedHost::new(text, *address);

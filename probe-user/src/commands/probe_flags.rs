@@ -8,10 +8,7 @@ use heartprobe_values::{
 };
 
 #[derive(Debug, Default, PartialEq, Eq, clap::Args)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "each is an option of its own"
-)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option of its own")]
 pub struct ProbeFlags {
     /// Connect to HOST:PORT by TCP
     #[arg(long, group = "probe")]
@@ -50,10 +47,7 @@ impl ProbeFlags {
         takes_urls: bool,
     ) -> anyhow::Result<(ParsedAddress<'a>, Option<ProbeUrl<'a>>)> {
         if let Some(url) = url::parse(text) {
-            ensure!(
-                takes_urls,
-                "this is a URL; use --http, or write only the host"
-            );
+            ensure!(takes_urls, "this is a URL; use --http, or write only the host");
             let url = url?;
             return Ok((url.address.clone(), Some(url)));
         }

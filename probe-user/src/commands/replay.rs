@@ -92,16 +92,10 @@ struct Outages {
 impl Outages {
     /// Returns the time from the first to the last change.
     fn period(&self) -> Range<u64> {
-        let times = self
-            .known
-            .iter()
-            .flat_map(|outage| [Some(outage.start), outage.end]);
+        let times = self.known.iter().flat_map(|outage| [Some(outage.start), outage.end]);
         let times = times.flatten().filter(|&time| time != ALWAYS);
-        let first = times
-            .clone()
-            .chain(self.first_event)
-            .min()
-            .unwrap_or(LEAD_TIME.as_millis() as u64);
+        let first =
+            times.clone().chain(self.first_event).min().unwrap_or(LEAD_TIME.as_millis() as u64);
         first..times.max().unwrap_or(first)
     }
 }
@@ -136,9 +130,7 @@ impl ReplayArgs {
                     "{missing}; use the names of `heartprobe check-config --targets`"
                 )));
             }
-            outages
-                .warnings
-                .push(format!("{missing}; their outages are left out"));
+            outages.warnings.push(format!("{missing}; their outages are left out"));
         }
         let configured = maintenance::configured(&config.maintenance, &outages, &fleet);
         outages.maintenance.extend(configured);
@@ -159,20 +151,11 @@ fn play(
     outages: &Outages,
     zone: &TimeZone,
 ) -> Outcome {
-    let start = outages
-        .period()
-        .start
-        .saturating_sub(LEAD_TIME.as_millis() as u64);
-    let locale = Locale {
-        zone: zone.clone(),
-        url: String::new(),
-    };
+    let start = outages.period().start.saturating_sub(LEAD_TIME.as_millis() as u64);
+    let locale = Locale { zone: zone.clone(), url: String::new() };
     let mut replay = Replay::new(fleet, settings, locale, start);
     for outage in &outages.known {
-        replay.add(&Outage {
-            start: outage.start.max(start),
-            ..outage.clone()
-        });
+        replay.add(&Outage { start: outage.start.max(start), ..outage.clone() });
     }
     if outages.are_added_later {
         let new = outages.known.iter().filter(|outage| outage.start == ALWAYS);
@@ -186,8 +169,5 @@ fn play(
         let notified = opened.filter(|incident| incident.headline.severity > Severity::Info);
         notifications.extend(notified.map(|incident| Notification::new(time, incident, fleet)));
     }
-    Outcome {
-        notifications,
-        longest_wait: replay.longest_wait(),
-    }
+    Outcome { notifications, longest_wait: replay.longest_wait() }
 }

@@ -96,10 +96,7 @@ impl ReportArgs {
                 Err(error) => return Ok(refuse(&error)),
             };
         let filters = [
-            (
-                "since",
-                since.or_else(|| self.month.is_none().then(|| "30d".to_owned())),
-            ),
+            ("since", since.or_else(|| self.month.is_none().then(|| "30d".to_owned()))),
             ("until", until),
             (
                 "time_zone",
@@ -109,10 +106,7 @@ impl ReportArgs {
             ),
             ("month", self.month),
             ("group", self.group),
-            (
-                "label",
-                Some(self.label.join(",")).filter(|label| !label.is_empty()),
-            ),
+            ("label", Some(self.label.join(",")).filter(|label| !label.is_empty())),
             ("service", self.service),
             ("by", self.by),
             ("objective", self.objective),
@@ -124,9 +118,7 @@ impl ReportArgs {
                 async |api: &ApiClient| print_as_csv(api, &path, self.limit.is_none()).await;
             self.api.print_csv(&path, convert)
         } else {
-            self.api.get(&path, |report| {
-                (fmt::from_fn(|f| write(f, report)).to_string(), true)
-            })
+            self.api.get(&path, |report| (fmt::from_fn(|f| write(f, report)).to_string(), true))
         }
     }
 }
@@ -199,26 +191,19 @@ fn availability(of: &AvailabilityReport) -> String {
     let unknown =
         100.0 * of.unknown_seconds / (of.up_seconds + of.down_seconds + of.unknown_seconds);
     let figure = percent(of.availability);
-    if unknown >= 1.0 {
-        format!("{figure} ({unknown:.0} % unknown)")
-    } else {
-        figure
-    }
+    if unknown >= 1.0 { format!("{figure} ({unknown:.0} % unknown)") } else { figure }
 }
 
 /// Returns the row of a target, or without one the row of a whole zone or group.
 fn row(name: &str, target: Option<&str>, of: &AvailabilityReport) -> [String; 12] {
     let total = if target.is_some() { lasted } else { summed };
-    let budget = of
-        .budget_left
-        .zip(of.budget_left_seconds)
-        .map(|(left, seconds)| {
-            if left < 0.0 {
-                format!("exceeded by {}", total(-seconds))
-            } else {
-                format!("{:.0} % ({})", (left * 100.0).floor(), total(seconds))
-            }
-        });
+    let budget = of.budget_left.zip(of.budget_left_seconds).map(|(left, seconds)| {
+        if left < 0.0 {
+            format!("exceeded by {}", total(-seconds))
+        } else {
+            format!("{:.0} % ({})", (left * 100.0).floor(), total(seconds))
+        }
+    });
     [
         name.to_owned(),
         target.unwrap_or("all").to_owned(),
@@ -235,16 +220,13 @@ fn row(name: &str, target: Option<&str>, of: &AvailabilityReport) -> [String; 12
         total(of.maintenance_seconds),
         percent(of.observed),
         budget.unwrap_or_default(),
-        target
-            .and_then(|_| heartprobe_reports::compat::explanation(of))
-            .unwrap_or_default(),
+        target.and_then(|_| heartprobe_reports::compat::explanation(of)).unwrap_or_default(),
     ]
 }
 
 fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
-    let zone = calendar::time_zone(Some(&report.time_zone))
-        .ok()
-        .filter(|zone| *zone != TimeZone::UTC);
+    let zone =
+        calendar::time_zone(Some(&report.time_zone)).ok().filter(|zone| *zone != TimeZone::UTC);
     let [since, until] = [&report.since, &report.until].map(|text| {
         let time = text.parse::<jiff::Timestamp>().ok().zip(zone.as_ref());
         time.map_or_else(
@@ -252,15 +234,9 @@ fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
             |(time, zone)| calendar::format(time.as_millisecond() as u64, zone, "%F %T %Z"),
         )
     });
-    let service = report
-        .service
-        .as_ref()
-        .map(|name| format!("service {name}, "));
+    let service = report.service.as_ref().map(|name| format!("service {name}, "));
     writeln!(f, "{}{since} to {until}", service.unwrap_or_default())?;
-    report
-        .missing
-        .iter()
-        .try_for_each(|missing| writeln!(f, "{missing}"))?;
+    report.missing.iter().try_for_each(|missing| writeln!(f, "{missing}"))?;
     let budget = report
         .objective
         .map(|objective| format!("budget left of {objective} %"))
@@ -278,28 +254,18 @@ fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
             "maintenance",
             "observed",
             &budget,
-            if has_targets {
-                "cause of the longest"
-            } else {
-                ""
-            },
+            if has_targets { "cause of the longest" } else { "" },
         ]
         .map(str::to_owned)
     };
     if !report.zones.is_empty() {
         let zones = report.zones.iter().map(|one| {
-            let name = if one.zone.is_empty() {
-                "(none)"
-            } else {
-                &one.zone
-            };
+            let name = if one.zone.is_empty() { "(none)" } else { &one.zone };
             row(name, None, &one.availability)
         });
         write_table(
             f,
-            &std::iter::once(head("zone", false))
-                .chain(zones)
-                .collect::<Vec<_>>(),
+            &std::iter::once(head("zone", false)).chain(zones).collect::<Vec<_>>(),
             Alignment::Left,
         )?;
         writeln!(f)?;
@@ -308,22 +274,14 @@ fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
     // Older monitors send no total.
     let has_total = report.groups.len() > 1 && report.target_count > 0;
     rows.extend(has_total.then(|| row("all", None, &report.total)));
-    rows.extend(
-        report
-            .groups
-            .iter()
-            .map(|one| row(&one.group, None, &one.availability)),
-    );
+    rows.extend(report.groups.iter().map(|one| row(&one.group, None, &one.availability)));
     // The archive has no rows for targets.
     let is_partial = (1..report.target_count).contains(&report.targets.len());
     let targets = report.targets.iter();
-    let targets: Vec<_> = targets
-        .filter(|one| !is_partial || one.availability.down_seconds > 0.0)
-        .collect();
+    let targets: Vec<_> =
+        targets.filter(|one| !is_partial || one.availability.down_seconds > 0.0).collect();
     rows.extend(
-        targets
-            .iter()
-            .map(|one| row(&one.id.group, Some(&one.id.target), &one.availability)),
+        targets.iter().map(|one| row(&one.id.group, Some(&one.id.target), &one.availability)),
     );
     write_table(f, &rows, Alignment::Left)?;
     if is_partial && !targets.is_empty() {
@@ -338,10 +296,7 @@ fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
     let outages = report.incidents.iter();
     let outages = outages.map(|one| incident_row(summed(one.host_seconds), &one.incident, &zone));
     write_section(f, ["down, summed", "began", "incident"], outages)?;
-    report
-        .network
-        .iter()
-        .try_for_each(|network| write_network(f, network, &zone))
+    report.network.iter().try_for_each(|network| write_network(f, network, &zone))
 }
 
 fn write_network(
@@ -351,22 +306,14 @@ fn write_network(
 ) -> fmt::Result {
     let count = |count: Option<u64>| count.map(|count| count.to_string()).unwrap_or_default();
     // Older monitors, and the history that they recorded, have no counts.
-    let has_counts = network
-        .scopes
-        .iter()
-        .any(|scope| scope.pings_sent.is_some());
-    let [sent, lost] = if has_counts {
-        ["pings sent", "lost"]
-    } else {
-        [""; 2]
-    };
+    let has_counts = network.scopes.iter().any(|scope| scope.pings_sent.is_some());
+    let [sent, lost] = if has_counts { ["pings sent", "lost"] } else { [""; 2] };
     let scopes = network.scopes.iter().map(|one| {
         [
             one.scope.clone() + if one.requests { " (HTTP or TLS)" } else { "" },
             delay(one.rtt_median_seconds),
             delay(one.rtt_p95_seconds),
-            one.loss
-                .map_or_else(|| "-".to_owned(), |loss| format!("{:.3} %", 100.0 * loss)),
+            one.loss.map_or_else(|| "-".to_owned(), |loss| format!("{:.3} %", 100.0 * loss)),
             lasted(one.observed_seconds as f64),
             count(one.pings_sent),
             count(one.pings_lost),
@@ -374,32 +321,17 @@ fn write_network(
     });
     write_section(
         f,
-        [
-            "network",
-            "median ms",
-            "p95 ms",
-            "loss",
-            "measured for",
-            sent,
-            lost,
-        ],
+        ["network", "median ms", "p95 ms", "loss", "measured for", sent, lost],
         scopes,
     )?;
-    let endpoints = network
-        .scopes
-        .iter()
-        .filter_map(|scope| scope.endpoints.as_ref());
+    let endpoints = network.scopes.iter().filter_map(|scope| scope.endpoints.as_ref());
     for ends in endpoints.filter(|ends| ends.addresses > 0) {
         let sources = if ends.sources.is_empty() {
             "this monitor".to_owned()
         } else {
             ends.sources.join(", ")
         };
-        writeln!(
-            f,
-            "pings go from {sources} to {}",
-            ends.destinations.join(", ")
-        )?;
+        writeln!(f, "pings go from {sources} to {}", ends.destinations.join(", "))?;
     }
     let incidents = network.incidents.iter();
     let incidents = incidents.map(|one| incident_row(one.kind.name().to_owned(), one, zone));
@@ -407,10 +339,7 @@ fn write_network(
     if let Some(monitor) = &network.monitor {
         writeln!(f, "delay and loss were measured from {monitor}")?;
     }
-    network
-        .missing
-        .iter()
-        .try_for_each(|missing| writeln!(f, "{missing}"))
+    network.missing.iter().try_for_each(|missing| writeln!(f, "{missing}"))
 }
 
 /// Formats a delay in ms, with the three digits that the history knows.
@@ -427,10 +356,7 @@ fn delay(seconds: Option<f64>) -> String {
 }
 
 fn incident_row(first: String, incident: &IncidentReport, zone: &TimeZone) -> [String; 3] {
-    let began = incident
-        .since
-        .parse::<jiff::Timestamp>()
-        .unwrap_or_default();
+    let began = incident.since.parse::<jiff::Timestamp>().unwrap_or_default();
     [
         first,
         calendar::format(began.as_millisecond() as u64, zone, "%F %H:%M %Z"),
@@ -444,9 +370,7 @@ fn write_section<const N: usize>(
     head: [&str; N],
     rows: impl Iterator<Item = [String; N]>,
 ) -> fmt::Result {
-    let rows: Vec<_> = std::iter::once(head.map(str::to_owned))
-        .chain(rows)
-        .collect();
+    let rows: Vec<_> = std::iter::once(head.map(str::to_owned)).chain(rows).collect();
     if rows.len() == 1 {
         return Ok(());
     }

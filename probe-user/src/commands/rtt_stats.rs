@@ -14,11 +14,7 @@ pub struct RttStats {
 impl RttStats {
     pub fn add(&mut self, nanos: u64) {
         let millis = nanos as f64 / 1e6;
-        self.min = if self.count == 0 {
-            millis
-        } else {
-            self.min.min(millis)
-        };
+        self.min = if self.count == 0 { millis } else { self.min.min(millis) };
         self.max = self.max.max(millis);
         self.count += 1;
         let difference = millis - self.mean;

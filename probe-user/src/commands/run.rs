@@ -190,11 +190,8 @@ impl RunArgs {
 
     /// Writes the configuration of the given hosts into a folder, which must outlive the monitor.
     fn write_config(&mut self, has_screen: bool) -> anyhow::Result<StorageFolder> {
-        let HostConfig {
-            config,
-            text,
-            skipped,
-        } = self.hosts.config(has_screen && !self.has_other_readers())?;
+        let HostConfig { config, text, skipped } =
+            self.hosts.config(has_screen && !self.has_other_readers())?;
         let folder = StorageFolder::temporary()?;
         self.config = folder.path.join("heartprobe.yml");
         fs::write(&self.config, text)
@@ -281,10 +278,8 @@ impl RunArgs {
             earlier: daemon.earlier_state(),
         };
         let mut readers = Self::start_readers(&saver);
-        let folder = HistoryFolder {
-            path: storage.path.join(history::FOLDER),
-            most: self.retention,
-        };
+        let folder =
+            HistoryFolder { path: storage.path.join(history::FOLDER), most: self.retention };
         let history = Some(folder.path.clone());
         let roster = history::keep_roster(live.clone(), folder.clone());
         readers.spawn(supervisor::task("roster", Duty::Auxiliary, roster));
@@ -353,20 +348,10 @@ impl RunArgs {
         let cluster = config.cluster.clone();
         let membership = cluster.map(|cluster| cluster.membership(self.cluster_name.clone()));
         let membership = membership.transpose()?;
-        let (saved, opened) = tokio::join!(
-            SavedState::read(storage),
-            features.open(&self.features.0, storage)
-        );
+        let (saved, opened) =
+            tokio::join!(SavedState::read(storage), features.open(&self.features.0, storage));
         opened?;
-        Daemon::start(
-            config,
-            self.config.clone(),
-            membership,
-            saved,
-            storage,
-            features,
-        )
-        .await
+        Daemon::start(config, self.config.clone(), membership, saved, storage, features).await
     }
 }
 
@@ -382,11 +367,7 @@ fn parse_external_url(text: &str) -> Result<String, String> {
 /// Returns the address of a web server that listens there.
 fn own_url(scheme: &str, listen: SocketAddr) -> String {
     if listen.ip().is_unspecified() {
-        format!(
-            "{scheme}://{}:{}",
-            heartprobe_agent::status::host_name(),
-            listen.port()
-        )
+        format!("{scheme}://{}:{}", heartprobe_agent::status::host_name(), listen.port())
     } else {
         format!("{scheme}://{listen}")
     }
@@ -410,28 +391,11 @@ async fn report(exporter: Arc<Exporter>) {
 /// Returns the status for `systemctl status`, such as `3 targets: 2 up, 1 dead`.
 fn status(live: &Live) -> String {
     let groups = live.overview().targets_by_state();
-    let counts = State::ALL.map(|state| {
-        (
-            state,
-            groups
-                .iter()
-                .map(|group| group[state as usize])
-                .sum::<u64>(),
-        )
-    });
+    let counts = State::ALL
+        .map(|state| (state, groups.iter().map(|group| group[state as usize]).sum::<u64>()));
     let all: u64 = counts.iter().map(|(_, count)| count).sum();
     let counts = counts.iter().filter(|(_, count)| *count > 0);
-    let counts: Vec<_> = counts
-        .map(|(state, count)| format!("{count} {}", state.name()))
-        .collect();
-    let unread = live
-        .whole_fleet()
-        .unread
-        .first()
-        .map(|list| format!("; {list}"));
-    format!(
-        "{all} targets: {}{}",
-        counts.join(", "),
-        unread.unwrap_or_default()
-    )
+    let counts: Vec<_> = counts.map(|(state, count)| format!("{count} {}", state.name())).collect();
+    let unread = live.whole_fleet().unread.first().map(|list| format!("; {list}"));
+    format!("{all} targets: {}{}", counts.join(", "), unread.unwrap_or_default())
 }

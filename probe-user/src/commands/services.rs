@@ -42,12 +42,9 @@ impl ServicesArgs {
             ("limit", Some(self.limit.to_string())),
         ]);
         if is_of_one {
-            self.api
-                .get(&format!("services?{filters}"), |page| (hosts(page), true))
+            self.api.get(&format!("services?{filters}"), |page| (hosts(page), true))
         } else {
-            self.api.get(&format!("services/names?{filters}"), |page| {
-                (names(page), true)
-            })
+            self.api.get(&format!("services/names?{filters}"), |page| (names(page), true))
         }
     }
 }
@@ -73,11 +70,7 @@ fn hosts(page: &ServicePage) -> String {
     let rows = page.services.iter().map(|service| {
         let verdict = &service.report.verdict;
         let age = Duration::from_secs(verdict.age_seconds as u64);
-        let flapping = if service.report.flapping {
-            "flapping; "
-        } else {
-            ""
-        };
+        let flapping = if service.report.flapping { "flapping; " } else { "" };
         let effects = words::effects(&service.actions);
         let cause = without_name(&service.report.service, &verdict.cause);
         let why: Vec<_> = [cause.to_owned()].into_iter().chain(effects).collect();
@@ -89,18 +82,13 @@ fn hosts(page: &ServicePage) -> String {
             format!("{flapping}{}", why.join("; ")),
         ]
     });
-    table(
-        ["group", "target", "state", "for", "why"],
-        rows,
-        page.next.is_some(),
-    )
+    table(["group", "target", "state", "for", "why"], rows, page.next.is_some())
 }
 
 /// Returns a cause without the name of the service before a failed check.
 fn without_name<'a>(service: &str, cause: &'a str) -> &'a str {
     let rest = cause.strip_prefix(service);
-    rest.and_then(|rest| rest.strip_prefix(": "))
-        .unwrap_or(cause)
+    rest.and_then(|rest| rest.strip_prefix(": ")).unwrap_or(cause)
 }
 
 fn table<const N: usize>(
@@ -108,21 +96,12 @@ fn table<const N: usize>(
     rows: impl Iterator<Item = [String; N]>,
     has_more: bool,
 ) -> String {
-    let rows: Vec<_> = std::iter::once(head.map(str::to_owned))
-        .chain(rows)
-        .collect();
+    let rows: Vec<_> = std::iter::once(head.map(str::to_owned)).chain(rows).collect();
     if rows.len() == 1 {
         return "no such services\n".to_owned();
     }
-    let more = if has_more {
-        "and more; --limit shows up to 1000\n"
-    } else {
-        ""
-    };
-    format!(
-        "{}{more}",
-        fmt::from_fn(|f| write_table(f, &rows, Alignment::Left))
-    )
+    let more = if has_more { "and more; --limit shows up to 1000\n" } else { "" };
+    format!("{}{more}", fmt::from_fn(|f| write_table(f, &rows, Alignment::Left)))
 }
 
 #[test]
@@ -132,8 +111,5 @@ fn reason_does_not_repeat_the_name_of_its_service() {
     let shop = serde_json::json!({"service": "shop", "hosts": 6, "up": 4, "reasons": reasons});
     let page = serde_json::json!({"services": [shop], "states": {}});
     let text = names(&serde_json::from_value(page).unwrap());
-    assert!(
-        text.ends_with("1 dead: HTTP 503; 1 dead: shop reported failure\n"),
-        "{text}"
-    );
+    assert!(text.ends_with("1 dead: HTTP 503; 1 dead: shop reported failure\n"), "{text}");
 }

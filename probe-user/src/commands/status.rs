@@ -77,10 +77,7 @@ impl StatusArgs {
         if self.all_clusters {
             return clusters::run(&self.api);
         }
-        let selected = options([
-            ("--group", self.group.clone()),
-            ("--label", self.label.clone()),
-        ]);
+        let selected = options([("--group", self.group.clone()), ("--label", self.label.clone())]);
         let filters = query([("group", self.group), ("label", self.label)]);
         let path = format!("summary?{filters}");
         let answer = async {
@@ -100,10 +97,7 @@ impl StatusArgs {
         };
         let status = PluginStatus::of(&fleet);
         if self.nagios {
-            verdict_output::print(format_args!(
-                "{}\n",
-                plugin_output(status, &fleet, &monitor)
-            ))?;
+            verdict_output::print(format_args!("{}\n", plugin_output(status, &fleet, &monitor)))?;
         } else if self.api.is_json() {
             verdict_output::print(String::from_utf8_lossy(&body))?;
         } else {
@@ -120,12 +114,10 @@ impl PluginStatus {
             groups.any(|group| group.without_maintenance(state) != [0; 2])
         };
         // Discovery may have dropped the dead hosts of a page.
-        let may_have_lost_hosts = fleet.groups.iter().any(|group| {
-            group
-                .targets
-                .keys()
-                .all(|state| state == State::Pending.name())
-        });
+        let may_have_lost_hosts = fleet
+            .groups
+            .iter()
+            .any(|group| group.targets.keys().all(|state| state == State::Pending.name()));
         // No verdict of a host shows these.
         let has_incident = |severity| {
             fleet.incidents.iter().any(|one| {
@@ -199,10 +191,7 @@ fn show(all: &StateCounts, in_maintenance: &StateCounts, behind: u64) -> String 
 /// Returns how many jobs are in each state; empty if there are none.
 fn jobs(fleet: &FleetSummary) -> String {
     let by_state = fleet.features.get("jobs").and_then(|jobs| jobs.as_object());
-    let counts = by_state
-        .into_iter()
-        .flatten()
-        .map(|(state, count)| format!("{count} {state}"));
+    let counts = by_state.into_iter().flatten().map(|(state, count)| format!("{count} {state}"));
     counts.collect::<Vec<_>>().join(", ")
 }
 
@@ -217,19 +206,13 @@ fn plugin_output(status: PluginStatus, fleet: &FleetSummary, monitor: &str) -> S
         sum
     };
     let targets = sum(|group| &group.targets);
-    let all = targets
-        .values()
-        .fold(0_u64, |all, count| all.saturating_add(*count));
+    let all = targets.values().fold(0_u64, |all, count| all.saturating_add(*count));
     let text = match all {
         0 if jobs(fleet).is_empty() => NOBODY.to_owned(),
         0 => format!("jobs: {}", jobs(fleet)),
         _ => format!(
             "targets: {}",
-            show(
-                &targets,
-                &sum(|group| &group.maintenance),
-                fleet.sum(|group| group.behind)
-            )
+            show(&targets, &sum(|group| &group.maintenance), fleet.sum(|group| group.behind))
         ),
     };
     let texts = [text].into_iter().chain(notes(fleet, monitor));
@@ -280,11 +263,7 @@ pub fn text(fleet: &FleetSummary, selected: &str, monitor: &str) -> String {
         groups.any(|group| group.without_maintenance(*state)[0] > 0)
     };
     let states = TROUBLE.into_iter().filter(is_present).map(State::name);
-    let lossy = fleet
-        .groups
-        .iter()
-        .any(|group| group.lossy > 0)
-        .then_some("lossy");
+    let lossy = fleet.groups.iter().any(|group| group.lossy > 0).then_some("lossy");
     let states = states.chain(lossy).collect::<Vec<_>>().join(",");
     if !states.is_empty() {
         let why = "why: heartprobe targets --state ";
@@ -343,12 +322,7 @@ fn other_notes(fleet: &FleetSummary, monitor: &str) -> impl Iterator<Item = Stri
     let total = fleet.mass_failures.len();
     let omitted = (total > MAX_MASS_FAILURES)
         .then(|| format!("{MAX_MASS_FAILURES} of {total} mass failures are shown"));
-    let failures = fleet
-        .mass_failures
-        .iter()
-        .take(MAX_MASS_FAILURES)
-        .cloned()
-        .chain(omitted);
+    let failures = fleet.mass_failures.iter().take(MAX_MASS_FAILURES).cloned().chain(omitted);
     let archive = clusters::archive_problem(fleet);
     failures
         .chain(lists)
@@ -373,26 +347,14 @@ mod tests {
     fn worst_state_decides_the_exit_status() {
         let fit = r#""fit": true"#;
         for (monitor, states, status) in [
-            (
-                fit,
-                r#""up": 3, "overloaded": 1, "pending": 1"#,
-                PluginStatus::Ok,
-            ),
-            (
-                fit,
-                r#""up": 3, "critical": 1, "unknown": 1"#,
-                PluginStatus::Warning,
-            ),
+            (fit, r#""up": 3, "overloaded": 1, "pending": 1"#, PluginStatus::Ok),
+            (fit, r#""up": 3, "critical": 1, "unknown": 1"#, PluginStatus::Warning),
             (fit, r#""critical": 3, "dead": 1"#, PluginStatus::Critical),
             (fit, r#""up": 3, "zombie": 1"#, PluginStatus::Critical),
             (fit, r#""up": 1, "unknown": 2"#, PluginStatus::Unknown),
             (fit, "", PluginStatus::Unknown),
             (r#""fit": false"#, r#""up": 3"#, PluginStatus::Unknown),
-            (
-                r#""fit": true, "quorum": false"#,
-                r#""up": 3"#,
-                PluginStatus::Unknown,
-            ),
+            (r#""fit": true, "quorum": false"#, r#""up": 3"#, PluginStatus::Unknown),
             (
                 r#""fit": true, "failed_lists": ["targets of group web: gone"]"#,
                 r#""up": 3"#,
@@ -461,10 +423,7 @@ mod tests {
              why: heartprobe targets --state dead,unknown\n"
         );
         let line = plugin_output(PluginStatus::of(&fleet), &fleet, "");
-        assert!(
-            line.contains("80 down") && line.contains(" unknown=82;"),
-            "{line}"
-        );
+        assert!(line.contains("80 down") && line.contains(" unknown=82;"), "{line}");
     }
 
     #[test]
@@ -480,10 +439,7 @@ mod tests {
     fn only_the_first_mass_failures_are_listed() {
         let mut fleet = fleet(r#""fit": true"#, r#""up": 3"#);
         fleet.mass_failures = (0..500).map(|group| format!("g{group}")).collect();
-        assert_eq!(
-            notes(&fleet, ""),
-            ["g0", "g1", "g2", "3 of 500 mass failures are shown"]
-        );
+        assert_eq!(notes(&fleet, ""), ["g0", "g1", "g2", "3 of 500 mass failures are shown"]);
         fleet.mass_failures.truncate(3);
         assert_eq!(notes(&fleet, ""), ["g0", "g1", "g2"]);
     }
@@ -504,14 +460,7 @@ mod tests {
             "HEARTPROBE CRITICAL: targets: 3 up, 1 dead; most hosts of group a/b are silent | \
              pending=0;;;0;4 up=3;;;0;4 overloaded=0;;;0;4 critical=0;;;0;4 dead=1;;;0;4 zombie=0;;;0;4 unknown=0;;;0;4"
         );
-        let nobody = plugin_output(
-            PluginStatus::Unknown,
-            &self::fleet(r#""fit": true"#, ""),
-            "",
-        );
-        assert!(
-            nobody.starts_with("HEARTPROBE UNKNOWN: no such targets | "),
-            "{nobody}"
-        );
+        let nobody = plugin_output(PluginStatus::Unknown, &self::fleet(r#""fit": true"#, ""), "");
+        assert!(nobody.starts_with("HEARTPROBE UNKNOWN: no such targets | "), "{nobody}");
     }
 }

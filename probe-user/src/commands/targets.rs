@@ -181,13 +181,8 @@ fn list(page: &TargetPage) -> String {
 
 /// Appends the times to the last column. The long reasons of silent hosts do not push them aside.
 fn append_times(rows: &mut [[String; 5]], targets: &[TargetSummary]) {
-    let times = [Some(TIMES_HEAD.to_owned())]
-        .into_iter()
-        .chain(targets.iter().map(times));
-    let timed = rows
-        .iter_mut()
-        .zip(times)
-        .filter_map(|([.., why], times)| Some((why, times?)));
+    let times = [Some(TIMES_HEAD.to_owned())].into_iter().chain(targets.iter().map(times));
+    let timed = rows.iter_mut().zip(times).filter_map(|([.., why], times)| Some((why, times?)));
     let timed: Vec<_> = timed.collect();
     if timed.len() > 1 {
         let width = timed.iter().map(|(why, _)| why.chars().count()).max();
@@ -203,10 +198,7 @@ pub fn times(target: &TargetSummary) -> Option<String> {
     target.rtt_seconds.or(target.loss)?;
     let rtt = words::millis(target.rtt_seconds);
     let jitter = words::jitter(target.jitter_seconds, target.rtt_seconds);
-    Some(format!(
-        " {rtt:>7} {jitter:>7} {:>5}",
-        words::loss(target.loss)
-    ))
+    Some(format!(" {rtt:>7} {jitter:>7} {:>5}", words::loss(target.loss)))
 }
 
 /// Returns [`why`], and whether the host has paged.
@@ -232,12 +224,8 @@ pub fn why(target: &TargetSummary) -> String {
         .loss
         .filter(|_| target.lossy)
         .map(|loss| format!("loses {:.0} % of pings", 100.0 * loss));
-    let mtu = target
-        .mtu_limit
-        .map(|size| format!("packets above {size} bytes are lost"));
-    let parts = [maintenance, loss, mtu, flapping, cause]
-        .into_iter()
-        .flatten();
+    let mtu = target.mtu_limit.map(|size| format!("packets above {size} bytes are lost"));
+    let parts = [maintenance, loss, mtu, flapping, cause].into_iter().flatten();
     let parts = parts.chain(words::effects(&target.actions));
     parts.collect::<Vec<_>>().join("; ")
 }

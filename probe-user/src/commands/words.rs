@@ -15,11 +15,7 @@ pub fn local_time(time: &str) -> String {
     let now = ZonedDateTime::now();
     let time = time.parse::<Timestamp>().unwrap_or_default();
     let time = time.to_zoned_datetime(now.time_zone().clone());
-    let format = if time.date() == now.date() {
-        "%R"
-    } else {
-        "%F %R"
-    };
+    let format = if time.date() == now.date() { "%R" } else { "%F %R" };
     time.strftime(format).to_string()
 }
 
@@ -44,10 +40,7 @@ pub fn jitter(seconds: Option<f64>, rtt: Option<f64>) -> String {
         return millis(None);
     };
     let longest = seconds.max(rtt.unwrap_or(0.0));
-    let decimals = [0.01, 0.1, 1.0]
-        .iter()
-        .filter(|&&limit| longest < limit)
-        .count();
+    let decimals = [0.01, 0.1, 1.0].iter().filter(|&&limit| longest < limit).count();
     format!("{:.decimals$}", seconds * 1e3)
 }
 

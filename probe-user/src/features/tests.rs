@@ -67,19 +67,15 @@ async fn documentation_describes_every_metric() {
     features.attach(&sample.live, &config);
     features.start(&monitor, &config).unwrap();
     let scrape = text(&sample);
-    let families = scrape
-        .lines()
-        .filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
+    let families = scrape.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
     let families: BTreeMap<_, _> = families.collect();
     let mut described: Vec<_> = document
         .lines()
         .filter_map(|line| line.strip_prefix("### `")?.split_once("` · "))
         .map(|(name, kind)| (name.to_owned(), kind.to_owned()))
         .collect();
-    let mut written: Vec<_> = families
-        .iter()
-        .map(|(&name, &kind)| (name.to_owned(), kind.to_owned()))
-        .collect();
+    let mut written: Vec<_> =
+        families.iter().map(|(&name, &kind)| (name.to_owned(), kind.to_owned())).collect();
     described.sort();
     written.sort();
     assert_eq!(described, written);
@@ -90,9 +86,6 @@ async fn documentation_describes_every_metric() {
             .iter()
             .find_map(|part| families.get(name.strip_suffix(part)?))
             .filter(|kind| **kind == "histogram");
-        assert!(
-            families.contains_key(name) || family.is_some(),
-            "{name} is no metric"
-        );
+        assert!(families.contains_key(name) || family.is_some(), "{name} is no metric");
     }
 }

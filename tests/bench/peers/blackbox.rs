@@ -115,10 +115,7 @@ impl Asked {
                 }
                 self.probes.fetch_add(1, Relaxed);
                 if let Some(time) = connection.probe(host)? {
-                    self.round_trips
-                        .lock()
-                        .expect("no worker panics")
-                        .push(time);
+                    self.round_trips.lock().expect("no worker panics").push(time);
                 } else {
                     self.failures.fetch_add(1, Relaxed);
                 }

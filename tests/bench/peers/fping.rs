@@ -39,9 +39,7 @@ pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, St
     let (sent, received) = { process.stderr() }
         .lines()
         .filter_map(counts)
-        .fold((0.0, 0.0), |(sent, received), (s, r)| {
-            (sent + s, received + r)
-        });
+        .fold((0.0, 0.0), |(sent, received), (s, r)| (sent + s, received + r));
     if sent == 0.0 {
         return Err(super::last_line(&process.stderr()));
     }
@@ -60,12 +58,7 @@ pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, St
 /// Pings for about `window`.
 pub fn round_trips(fleet: &Fleet, load: Load, window: Duration) -> Result<RoundTrips, String> {
     let (list, rounds) = (hosts_file(load.hosts), load.rounds(window));
-    let mut command = command(
-        &list,
-        load.hosts,
-        load.interval.as_secs_f64(),
-        rounds.into(),
-    );
+    let mut command = command(&list, load.hosts, load.interval.as_secs_f64(), rounds.into());
     RoundTrips::of_command(fleet, &mut command, load.hosts * rounds, round_trip)
 }
 
@@ -114,10 +107,7 @@ mod tests {
     fn answers_are_read_from_the_output() {
         let line = "198.18.0.2 : [0], 64 bytes, 1.25 ms (1.25 avg, 0% loss)";
         assert_eq!(round_trip(line), Some(0.001_25));
-        assert_eq!(
-            round_trip("198.18.0.3 : [0], timed out (NaN avg, 100% loss)"),
-            None
-        );
+        assert_eq!(round_trip("198.18.0.3 : [0], timed out (NaN avg, 100% loss)"), None);
         let line = "198.19.0.1 : xmt/rcv/%loss = 4/3/25%, min/avg/max = 0.1/0.2/0.3";
         assert_eq!(counts(line), Some((4.0, 3.0)));
     }

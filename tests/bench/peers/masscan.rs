@@ -39,10 +39,7 @@ fn host(line: &str) -> Option<&str> {
 mod tests {
     #[test]
     fn hosts_are_read_from_the_output() {
-        assert_eq!(
-            super::host("open icmp 0 10.0.2.150 1795254428"),
-            Some("10.0.2.150")
-        );
+        assert_eq!(super::host("open icmp 0 10.0.2.150 1795254428"), Some("10.0.2.150"));
         assert_eq!(super::host("#masscan"), None);
     }
 }

@@ -30,10 +30,7 @@ impl Scan {
     pub fn of(rate: u32, window: Duration) -> Self {
         let addresses = f64::from(rate) * window.as_secs_f64();
         let bits = (addresses.log2().round() as u32).clamp(1, 20);
-        Self {
-            rate,
-            length: 32 - bits,
-        }
+        Self { rate, length: 32 - bits }
     }
 
     /// Returns the addresses.
@@ -94,14 +91,11 @@ impl Scan {
 fn sent(namespace: &Namespace) -> u64 {
     let counters = namespace.enter(|| fs::read_to_string("/proc/thread-self/net/dev"));
     let counters = counters.unwrap_or_default();
-    let line = counters
-        .lines()
-        .find_map(|line| line.trim_start().strip_prefix(WIRE)?.strip_prefix(':'));
+    let line =
+        counters.lines().find_map(|line| line.trim_start().strip_prefix(WIRE)?.strip_prefix(':'));
     // Eight counters of what was received come first.
     let packets = line.and_then(|line| line.split_whitespace().nth(9));
-    packets
-        .and_then(|packets| packets.parse().ok())
-        .unwrap_or(0)
+    packets.and_then(|packets| packets.parse().ok()).unwrap_or(0)
 }
 
 /// Returns the hardware address of the fleet's end of the wire: these programs make their frames themselves.

@@ -40,9 +40,7 @@ pub fn round_trips(fleet: &Fleet, load: Load, window: Duration) -> Result<RoundT
     let name = "smokeping_response_duration_seconds";
     let mut round_trips = RoundTrips::of_histogram(name, window, scrape, |scrape| {
         let replies = scrape.sum("smokeping_response_duration_seconds_count", &[]);
-        scrape
-            .sum("smokeping_requests_total", &[])
-            .saturating_sub(replies)
+        scrape.sum("smokeping_requests_total", &[]).saturating_sub(replies)
     });
     // It has no counter of losses, and a ping may be in flight during the last scrape.
     round_trips.lost = round_trips.lost.saturating_sub(1);
@@ -56,9 +54,6 @@ pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, St
         let answer = http::get(&fleet.net.monitor, exporter.at, "/metrics");
         let scrape = Scrape::parse(&answer.map(|answer| answer.body).unwrap_or_default());
         let all = |name: &str| scrape.sum(name, &[]) as f64;
-        (
-            all("smokeping_requests_total"),
-            all("smokeping_response_duration_seconds_count"),
-        )
+        (all("smokeping_requests_total"), all("smokeping_response_duration_seconds_count"))
     }))
 }

@@ -33,9 +33,6 @@ pub fn measure(fleet: &Fleet, rate: u32, window: Duration) -> Result<Line, Strin
         .arg(scan.prefix());
     scan.run("zmap", fleet, &mut command, || {
         let answers = fs::read_to_string(answers.path()).unwrap_or_default();
-        answers
-            .lines()
-            .filter(|line| line.starts_with("10."))
-            .count() as f64
+        answers.lines().filter(|line| line.starts_with("10.")).count() as f64
     })
 }

@@ -37,10 +37,7 @@ pub fn replace_one_host(setup: &mut Setup<'_>, hosts: &Hosts) {
     let aims = Aims(vec![
         at_most("CPU time to replace one host", cost, 0.5, time),
         at_most("time until the new host is pinged", slowest, interval, time),
-        none(
-            "further page after the replacement",
-            further_pages(setup, pages),
-        ),
+        none("further page after the replacement", further_pages(setup, pages)),
     ]);
     let windows = windows.map(time).join(", ");
     println!("CPU time outside the probers (idle, change, change, idle): {windows}\n\n{aims}");
@@ -52,10 +49,7 @@ pub fn reload(setup: &mut Setup<'_>, hosts: &Hosts) {
     setup::add_group(&setup.daemon, setup.lists);
     println!("A reload takes {}.\n", time(start.elapsed().as_secs_f64()));
     // A later page counts against the restart.
-    println!(
-        "{}",
-        aftermath(setup, hosts, "reload", unsent, 3 * INTERVAL)
-    );
+    println!("{}", aftermath(setup, hosts, "reload", unsent, 3 * INTERVAL));
 }
 
 /// Stops the monitor, and starts it with the same storage.
@@ -70,8 +64,7 @@ pub fn restart(mut setup: Setup<'_>, net: &Net, hosts: &Hosts) {
     let ready = time(start.elapsed().as_secs_f64());
     println!("A restart takes {ready}, from the signal until the monitor is ready.\n");
     let mut aims = aftermath(&mut setup, hosts, "restart", unsent, UNTIL_PAGE);
-    aims.0
-        .push(at_most("time until the monitor stops", stop, 5.0, time));
+    aims.0.push(at_most("time until the monitor stops", stop, 5.0, time));
     println!("{aims}");
 }
 
@@ -100,24 +93,12 @@ fn aftermath(
     };
     let incidents = setup.daemon.json("incidents");
     let mut incidents = incidents["incidents"].as_array().into_iter().flatten();
-    let is_open = incidents.any(|incident| {
-        incident["summary"]
-            .as_str()
-            .is_some_and(|text| text.starts_with(SITE))
-    });
+    let is_open = incidents
+        .any(|incident| incident["summary"].as_str().is_some_and(|text| text.starts_with(SITE)));
     Aims(vec![
-        none(
-            &format!("lost incident after the {change}"),
-            (!is_open).into(),
-        ),
-        none(
-            &format!("unsent ping after the {change}"),
-            (last.counts.unsent - unsent) as usize,
-        ),
+        none(&format!("lost incident after the {change}"), (!is_open).into()),
+        none(&format!("unsent ping after the {change}"), (last.counts.unsent - unsent) as usize),
         none(&format!("false verdict after the {change}"), false_verdicts),
-        none(
-            &format!("further page after the {change}"),
-            further_pages(setup, pages),
-        ),
+        none(&format!("further page after the {change}"), further_pages(setup, pages)),
     ])
 }

@@ -70,22 +70,13 @@ pub fn run(plan: &Plan) {
     let pings = with_fleet(plain, |net, _| {
         // The agents' link does the same.
         let _ = net.monitor.enter(|| heartprobe_rig::fleet::moderate(WIRE));
-        with_monitor(net, plain, is_alone, |setup| {
-            Footprint::measure(setup, None)
-        })
+        with_monitor(net, plain, is_alone, |setup| Footprint::measure(setup, None))
     });
     progress("a fleet with services", plain.hosts);
-    let inventory = Inventory {
-        has_services: true,
-        ..plain
-    };
+    let inventory = Inventory { has_services: true, ..plain };
     let aims = with_fleet(inventory, |net, hosts| {
-        let agents = start_agents(
-            net,
-            hosts.answers(),
-            &inventory.addresses().collect::<Vec<_>>(),
-            1,
-        );
+        let agents =
+            start_agents(net, hosts.answers(), &inventory.addresses().collect::<Vec<_>>(), 1);
         agents.set_faults(hosts.beat_faults(0));
         with_monitor(net, inventory, is_alone, |setup| {
             let mut aims = measure(setup, hosts, &agents, inventory, &pings);
@@ -126,10 +117,8 @@ pub fn start_agents(net: &Net, ring: AnswerRing, hosts: &[IpAddr], services: u32
     let link = BeatLink::open(fleet, WIRE, net.monitor.shared(), MONITOR);
     let links = vec![link.expect("the queues are free")];
     // They stand for other machines, which a busy monitor cannot silence.
-    with_priority(PRIORITY, || {
-        Agents::start(fleet, links, ring, hosts, services)
-    })
-    .expect("the namespace is ours")
+    with_priority(PRIORITY, || Agents::start(fleet, links, ring, hosts, services))
+        .expect("the namespace is ours")
 }
 
 fn measure(
@@ -155,42 +144,24 @@ fn measure(
     let mut found = count_zombies(setup, killed, ZOMBIE_TIME);
     wrong.extend(wrong_verdicts(&setup.daemon, hosts, &zombies));
     // A second page would come a scrape after the first.
-    found.extend(count_zombies(
-        setup,
-        killed,
-        ZOMBIE_TIME + UNTIL_PAGE + SCRAPE_INTERVAL,
-    ));
+    found.extend(count_zombies(setup, killed, ZOMBIE_TIME + UNTIL_PAGE + SCRAPE_INTERVAL));
     wrong.extend(wrong_verdicts(&setup.daemon, hosts, &zombies));
     print_incidents(&setup.daemon);
 
     let (counts, beats) = (setup.daemon.counts().since(&counts), sent().since(beats));
     let delayed = Duration::from_nanos(beats.delay).div_duration_f64(began.elapsed());
     let mut aims = vec![
-        at_most(
-            "heartbeats that the agents had no time for",
-            delayed,
-            0.1,
-            percent,
-        ),
+        at_most("heartbeats that the agents had no time for", delayed, 0.1, percent),
         none("overflow after the start", counts.overflows as usize),
         none("unsent ping", counts.unsent as usize),
-        none(
-            "wrong or missing ack",
-            (beats.wrong_acks + beats.unacknowledged) as usize,
-        ),
+        none("wrong or missing ack", (beats.wrong_acks + beats.unacknowledged) as usize),
         none("false or missing verdict in three checks", wrong.len()),
-        none(
-            "change to unknown",
-            counts.changes_to[State::Unknown as usize] as usize,
-        ),
+        none("change to unknown", counts.changes_to[State::Unknown as usize] as usize),
     ];
     aims.extend(calm.aims_beside(pings, inventory.hosts));
     aims.extend([
         zombie_time(&found, zombies.len()),
-        one(
-            "incident that pages for the services",
-            paging_incidents(&setup.daemon),
-        ),
+        one("incident that pages for the services", paging_incidents(&setup.daemon)),
     ]);
     aims
 }

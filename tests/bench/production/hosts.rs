@@ -81,11 +81,7 @@ impl Hosts {
             ..Simulation::default()
         };
         kernel.set(&simulation).expect("it has the map");
-        Self {
-            kernel,
-            simulation,
-            start: Instant::now(),
-        }
+        Self { kernel, simulation, start: Instant::now() }
     }
 
     /// Gives the usual fractions of hosts their faults, and answers for them during `measure`.
@@ -112,16 +108,12 @@ impl Hosts {
     /// Returns the address of a healthy host that no list has.
     pub fn spare(&self, number: u32) -> Ipv4Addr {
         let mut healthy = Inventory::spares().filter(|&address| self.is_healthy(address.into()));
-        healthy
-            .nth(number as usize)
-            .expect("most hosts are healthy")
+        healthy.nth(number as usize).expect("most hosts are healthy")
     }
 
     /// Silences the first site. The simulation then begins behind it, with a seed that keeps the role of every other host.
     pub fn kill_first_site(&mut self, net: &Net) {
-        net.fleet.ip(&format!(
-            "route add blackhole {FIRST_ADDRESS}/15 table local"
-        ));
+        net.fleet.ip(&format!("route add blackhole {FIRST_ADDRESS}/15 table local"));
         let simulation = &mut self.simulation;
         let shift = u64::from(SITE_ADDRESSES) * u64::from(simulation.stride);
         simulation.first = simulation.address(SITE_ADDRESSES);

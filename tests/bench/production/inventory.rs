@@ -72,11 +72,7 @@ impl Inventory {
     pub fn replace_host(folder: &Path, turn: u32, new: Ipv4Addr) {
         let list = fs::read_to_string(folder.join(format!("s{LIVE_SITE}.json")));
         let [old, new] = [address(LIVE_SITE, ROLE + turn), new].map(|ip| format!("\"{ip}\""));
-        write_list(
-            folder,
-            LIVE_SITE,
-            &list.expect("it was written").replacen(&old, &new, 1),
-        );
+        write_list(folder, LIVE_SITE, &list.expect("it was written").replacen(&old, &new, 1));
     }
 
     /// Returns the listed hosts before any change, site by site.
@@ -88,8 +84,7 @@ impl Inventory {
 
     fn size_of(self, site: u32) -> u32 {
         // The single host counts, because the fleet may be at the limit of targets.
-        self.site_size()
-            .min(self.hosts - 1 - site * self.site_size())
+        self.site_size().min(self.hosts - 1 - site * self.site_size())
     }
 
     fn list(self, site: u32, changes: u32) -> Value {

@@ -16,10 +16,7 @@ use crate::{
 
 /// Measures and prints the monitor's peak memory.
 pub fn run(plan: &Plan) {
-    let inventory = Inventory {
-        has_unique_label: true,
-        ..Inventory::of(plan)
-    };
+    let inventory = Inventory { has_unique_label: true, ..Inventory::of(plan) };
     progress("unique labels", inventory.hosts);
     let (fleet, lists) = (Fleet::without_reflector(), folder());
     Hosts::attach(&fleet.net, inventory).with_faults(&fleet.net, |hosts| {
@@ -27,12 +24,7 @@ pub fn run(plan: &Plan) {
         let peak = |when: &str| {
             daemon.metrics();
             let bytes = usage::memory(daemon.id(), "VmHWM:") as f64;
-            at_most(
-                &format!("peak memory with a unique label, {when}"),
-                bytes,
-                1e9,
-                megabytes,
-            )
+            at_most(&format!("peak memory with a unique label, {when}"), bytes, 1e9, megabytes)
         };
         let started = peak("after the start");
         setup::replace_host(&daemon, hosts, lists.path(), 0);

@@ -71,11 +71,7 @@ impl Reading {
             counts.add(sample)
         });
         read.expect("its metrics are valid");
-        Self {
-            counts,
-            cpu,
-            false_verdicts,
-        }
+        Self { counts, cpu, false_verdicts }
     }
 }
 
@@ -83,9 +79,7 @@ impl Phase {
     pub fn between([before, after]: [&Reading; 2], setup: &Setup<'_>) -> Self {
         let scrapes = ["heartprobe", "heartprobe-details"].map(|job| {
             ["scrape_duration_seconds", "scrape_samples_scraped"].map(|series| {
-                setup.query(&format!(
-                    "max_over_time({series}{{job='{job}'}}[{PHASE:?}])"
-                ))
+                setup.query(&format!("max_over_time({series}{{job='{job}'}}[{PHASE:?}])"))
             })
         });
         let ([_, start], [end, scraped]) = (&before.cpu, &after.cpu);
@@ -124,35 +118,24 @@ impl Phase {
         };
         row("pings a second", digits(self.counts.rate()));
         row("CPU, of one core", percent(self.cores));
-        for (thread, &cores) in self
-            .threads
-            .iter()
-            .filter(|(_, cores)| **cores >= MIN_LISTED)
-        {
+        for (thread, &cores) in self.threads.iter().filter(|(_, cores)| **cores >= MIN_LISTED) {
             row(&format!("of that, thread {thread}"), percent(cores));
         }
         let ended = self.cores - self.threads.values().sum::<f64>();
         row("of that, scrapes, requests and saves", percent(ended));
         row("CPU time per ping", time(self.per_ping()));
-        row(
-            "lag, 99th percentile",
-            bound(self.counts.lag.quantile(0.99)),
-        );
+        row("lag, 99th percentile", bound(self.counts.lag.quantile(0.99)));
         row("a scrape, as the monitor serves it", time(self.served));
         for (part, [longest, samples]) in ["alerts", "details"].into_iter().zip(self.scrapes) {
             if longest.is_nan() {
                 continue;
             }
-            row(
-                &format!("longest scrape of {part}, as Prometheus times it"),
-                time(longest),
-            );
+            row(&format!("longest scrape of {part}, as Prometheus times it"), time(longest));
             row(&format!("samples in a scrape of {part}"), digits(samples));
         }
         row("peak memory so far", megabytes(self.peak_memory as f64));
         row("unsent pings", self.counts.unsent.to_string());
-        aims.0
-            .push(none("false verdict at the end", self.false_verdicts));
+        aims.0.push(none("false verdict at the end", self.false_verdicts));
         println!("{table}\n\n{aims}");
     }
 }

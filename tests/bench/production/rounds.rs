@@ -39,10 +39,7 @@ impl PageDelay {
             time.map_or(f64::NAN, |time| time.as_secs_f64())
         });
         let until_scrape = (scraped - opened).rem_euclid(SCRAPE_INTERVAL.as_secs_f64());
-        Self {
-            until_scrape,
-            after_scrape: paged - opened - until_scrape,
-        }
+        Self { until_scrape, after_scrape: paged - opened - until_scrape }
     }
 
     /// Returns the whole delay, had the incident waited as long for a scrape as `other`.
@@ -55,11 +52,9 @@ impl PageDelay {
 type Requirement = (&'static str, &'static str, fn(&Round) -> (String, bool));
 
 const REQUIREMENTS: [Requirement; 4] = [
-    (
-        "CPU outside the probers, as a share of theirs",
-        "at most 20 %",
-        |round| (percent(round.outside_probers), round.outside_probers <= 0.2),
-    ),
+    ("CPU outside the probers, as a share of theirs", "at most 20 %", |round| {
+        (percent(round.outside_probers), round.outside_probers <= 0.2)
+    }),
     (
         "from the incident's opening to the page",
         "at most 5 s more than for a single host",
@@ -70,11 +65,9 @@ const REQUIREMENTS: [Requirement; 4] = [
             (text, site <= host + 5.0)
         },
     ),
-    (
-        "resident memory, with the register",
-        "at most 480 MB",
-        |round| (megabytes(round.memory), round.memory <= 480e6),
-    ),
+    ("resident memory, with the register", "at most 480 MB", |round| {
+        (megabytes(round.memory), round.memory <= 480e6)
+    }),
     ("unsent pings; pages for the site", "none; one", |round| {
         let Round { unsent, pages, .. } = *round;
         (format!("{unsent}; {pages}"), (unsent, pages) == (0, 1))
@@ -86,17 +79,10 @@ pub fn print_cost(rounds: &[Round]) {
     let best = |of: fn(&Round) -> f64| rounds.iter().map(of).fold(f64::NAN, f64::min);
     for (name, bare, limit) in [
         ("The bare loop", best(|round| round.bare.busy), 1.6),
-        (
-            "With the monitor's pacing, the bare loop",
-            best(|round| round.bare.paced),
-            1.5,
-        ),
+        ("With the monitor's pacing, the bare loop", best(|round| round.bare.paced), 1.5),
     ] {
         let aim = |when: &str, cost: f64| {
-            let what = format!(
-                "CPU per ping {when} ({}), relative to that loop",
-                time(cost)
-            );
+            let what = format!("CPU per ping {when} ({}), relative to that loop", time(cost));
             at_most(&what, cost / bare, limit, digits)
         };
         let aims = Aims(vec![
@@ -119,9 +105,7 @@ pub fn print_outage_cost(rounds: &[Round]) {
 
 /// Prints the requirements for the minute in which the site dies.
 pub fn print_requirements(rounds: &[Round]) {
-    let names: Vec<_> = (1..=rounds.len())
-        .map(|number| format!("round {number}"))
-        .collect();
+    let names: Vec<_> = (1..=rounds.len()).map(|number| format!("round {number}")).collect();
     let mut head = vec!["while the site is down"];
     head.extend(names.iter().map(String::as_str).chain(["required", "met"]));
     let mut table = table::new(&head);
@@ -149,10 +133,6 @@ mod tests {
         let late = PageDelay::new(at(91), at(128), 300.0);
         let delays = [host, site, late].map(|delay| time(delay.aligned_with(site)));
         assert_eq!(delays, ["22 s", "22 s", "37 s"]);
-        assert!(
-            PageDelay::new(at(91), None, 300.0)
-                .aligned_with(site)
-                .is_nan()
-        );
+        assert!(PageDelay::new(at(91), None, 300.0).aligned_with(site).is_nan());
     }
 }

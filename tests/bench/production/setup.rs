@@ -107,11 +107,7 @@ pub fn with_priority<T>(priority: i32, start: impl FnOnce() -> T) -> T {
 
 /// Returns the monitor's configuration. More groups can be appended.
 fn config(lists: &Path, has_services: bool) -> String {
-    let services = if has_services {
-        "services: [agent], "
-    } else {
-        ""
-    };
+    let services = if has_services { "services: [agent], " } else { "" };
     format!(
         "topology: [site, row, rack]\ngroups:\n- {{name: fleet, {services}file_sd_configs: [{{files: ['{}/*.json']}}]}}\n\
          - {{name: single, targets: [{SINGLE_HOST}]}}\n",
@@ -131,9 +127,7 @@ pub fn start_monitor<'a>(net: &'a Net, inventory: Inventory, lists: &Path) -> Da
     inventory.write(lists, 0);
     let config = config(lists, inventory.has_services);
     let started = Instant::now();
-    let daemon = with_priority(PRIORITY, || {
-        Daemon::run_unready(folder(), &net.monitor, &config)
-    });
+    let daemon = with_priority(PRIORITY, || Daemon::run_unready(folder(), &net.monitor, &config));
     poll(WITHIN, || is_ready(net.monitor.shared()).then_some(())).expect("all hosts are probed");
     println!("The monitor is ready after {:.1?}.", started.elapsed());
     let is_judged = || {
@@ -153,9 +147,7 @@ pub fn replace_host(daemon: &Daemon<'_>, hosts: &Hosts, lists: &Path, turn: u32)
     let is_up = || {
         // Requests cost the monitor CPU time, too.
         thread::sleep(POLL / 5);
-        let answer = daemon
-            .get(&format!("/api/v1/targets/fleet/{address}"))
-            .ok()?;
+        let answer = daemon.get(&format!("/api/v1/targets/fleet/{address}")).ok()?;
         let target: Value = serde_json::from_str(&answer.body).ok()?;
         (target["state"] == "up").then_some(())
     };
@@ -181,9 +173,7 @@ fn pages(receiver: &TcpListener) -> Vec<String> {
         // The body is one line of JSON.
         let lines = BufReader::new(&stream).lines().map_while(Result::ok);
         let mut lines = lines.peekable();
-        let is_page = lines
-            .peek()
-            .is_some_and(|line| line.starts_with("POST /pager"));
+        let is_page = lines.peek().is_some_and(|line| line.starts_with("POST /pager"));
         pages.extend(lines.find(|line| line.starts_with('{')).filter(|_| is_page));
         let _ =
             stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");

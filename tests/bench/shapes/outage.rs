@@ -90,10 +90,7 @@ impl ThreadLoad {
         for (name, used) in &mut after {
             *used = (*used - before.get(name).unwrap_or(&0.0)).max(0.0) / window.as_secs_f64();
         }
-        Self {
-            total: (cpu_outside_probers(daemon) - total) / window.as_secs_f64(),
-            by_name: after,
-        }
+        Self { total: (cpu_outside_probers(daemon) - total) / window.as_secs_f64(), by_name: after }
     }
 
     pub fn of(&self, thread: &str) -> f64 {
@@ -101,13 +98,8 @@ impl ThreadLoad {
     }
 
     pub fn busiest(&self) -> String {
-        let busiest = self
-            .by_name
-            .iter()
-            .max_by(|one, other| one.1.total_cmp(other.1));
-        busiest.map_or_else(String::new, |(name, &cores)| {
-            format!("{name}, {}", percent(cores))
-        })
+        let busiest = self.by_name.iter().max_by(|one, other| one.1.total_cmp(other.1));
+        busiest.map_or_else(String::new, |(name, &cores)| format!("{name}, {}", percent(cores)))
     }
 }
 
@@ -116,22 +108,13 @@ impl ThreadLoad {
 pub fn during_outage<T>(shape: Shape, measure: impl FnOnce(&Daemon<'_>, &Path) -> T) -> T {
     let (fleet, lists) = (Fleet::without_reflector(), folder());
     // Every address of its ten sites answers.
-    let sites = Inventory {
-        hosts: MOST / 2,
-        has_unique_label: false,
-        has_services: false,
-    };
+    let sites = Inventory { hosts: MOST / 2, has_unique_label: false, has_services: false };
     let mut hosts = Hosts::attach(&fleet.net, sites);
     shape.write_lists(lists.path(), 0);
     let daemon = Daemon::run(&fleet.net.monitor, &shape.config(lists.path()));
     let agents = (shape.services > 0).then(|| {
         let addresses = (0..shape.hosts).map(|host| shape.address(host, 0).into());
-        start_agents(
-            &fleet.net,
-            hosts.answers(),
-            &addresses.collect::<Vec<_>>(),
-            shape.services,
-        )
+        start_agents(&fleet.net, hosts.answers(), &addresses.collect::<Vec<_>>(), shape.services)
     });
     let up = until_judged(&daemon, "pending", &[("up", shape.hosts)]);
     assert!(up.is_some(), "not all hosts are up\n{}", daemon.log());
@@ -155,15 +138,9 @@ pub fn until_judged(
         let summary = daemon.json("summary");
         let groups = summary["groups"].as_array()?.iter();
         let count = |state: &str| -> u64 {
-            groups
-                .clone()
-                .filter_map(|group| group["targets"][state].as_u64())
-                .sum()
+            groups.clone().filter_map(|group| group["targets"][state].as_u64()).sum()
         };
-        states
-            .iter()
-            .all(|&(state, hosts)| count(state) >= u64::from(hosts))
-            .then_some(now)
+        states.iter().all(|&(state, hosts)| count(state) >= u64::from(hosts)).then_some(now)
     })
 }
 
@@ -173,10 +150,7 @@ fn replace_hosts(daemon: &Daemon<'_>, shape: Shape, lists: &Path) -> bool {
     (1..=shape.replacements.div_ceil(survivors)).all(|turn| {
         let replaced = shape.replacements.min(turn * survivors);
         shape.write_lists(lists, replaced);
-        let path = format!(
-            "/api/v1/targets/g0/{}",
-            shape.address(shape.dying, replaced)
-        );
+        let path = format!("/api/v1/targets/g0/{}", shape.address(shape.dying, replaced));
         poll(|| answers(daemon, &path).then_some(()))
             .and_then(|()| until_judged(daemon, "pending", &[("up", survivors)]))
             .is_some()
@@ -189,11 +163,7 @@ fn answers(daemon: &Daemon<'_>, path: &str) -> bool {
 
 fn cpu_of(daemon: &Daemon<'_>, succeeds: impl FnOnce() -> bool) -> f64 {
     let before = cpu_outside_probers(daemon);
-    if succeeds() {
-        cpu_outside_probers(daemon) - before
-    } else {
-        f64::INFINITY
-    }
+    if succeeds() { cpu_outside_probers(daemon) - before } else { f64::INFINITY }
 }
 
 fn poll<T>(check: impl Fn() -> Option<T>) -> Option<T> {

@@ -74,11 +74,7 @@ impl Shape {
             self.dying
         };
         // A group that only partly dies is not held.
-        let partial = if self.is_held {
-            self.dying % (self.hosts / self.groups)
-        } else {
-            0
-        };
+        let partial = if self.is_held { self.dying % (self.hosts / self.groups) } else { 0 };
         [("dead", dead), ("unknown", self.dying - dead - partial)]
     }
 
@@ -122,9 +118,7 @@ impl Shape {
         } else {
             let hosts = self.part(number, self.groups);
             group["labels"] = json!({"site": self.site(hosts.start)});
-            group["targets"] = hosts
-                .map(|host| self.address(host, 0).to_string())
-                .collect();
+            group["targets"] = hosts.map(|host| self.address(host, 0).to_string()).collect();
         }
         if self.is_held {
             group["mass_failure"] = "hold".into();
@@ -138,9 +132,7 @@ impl Shape {
     /// Writes the lists as they are after a number of replacements.
     pub fn write_lists(self, folder: &Path, replaced: u32) {
         for group in (0..self.groups).filter(|_| self.is_listed) {
-            let items = self
-                .part(group, self.groups)
-                .map(|host| self.item(host, replaced));
+            let items = self.part(group, self.groups).map(|host| self.item(host, replaced));
             let [draft, list] = ["tmp", "json"].map(|end| folder.join(format!("{group}.{end}")));
             fs::write(&draft, items.collect::<Value>().to_string()).expect("the folder is ours");
             fs::rename(draft, list).expect("the folder is ours");
@@ -149,10 +141,7 @@ impl Shape {
 
     fn item(self, host: u32, replaced: u32) -> Value {
         let rack = self.rack(host);
-        let (address, switch) = (
-            self.address(host, replaced),
-            self.part(rack, self.racks).start,
-        );
+        let (address, switch) = (self.address(host, replaced), self.part(rack, self.racks).start);
         let mut labels = json!({"site": self.site(host), "rack": format!("r{rack}")});
         if self.has_parents && host != switch {
             labels["switch"] = json!(self.address(switch, replaced));

@@ -25,9 +25,7 @@ fn outages(monitor: &Daemon<'_>) -> Vec<[Value; 3]> {
     let page: Value = serde_json::from_str(&answer.body).unwrap();
     let all = page["incidents"].as_array().unwrap().iter();
     let outages = all.filter(|incident| incident["kind"] == "down");
-    outages
-        .map(|incident| ["id", "scope", "until"].map(|key| incident[key].clone()))
-        .collect()
+    outages.map(|incident| ["id", "scope", "until"].map(|key| incident[key].clone())).collect()
 }
 
 #[test]
@@ -37,10 +35,8 @@ fn returned_leader_sends_nothing_stale_and_lists_what_it_missed() {
     let [host, other] = cluster.start_hosts();
     let folder = folder();
     let path = folder.path().join("log");
-    let note = format!(
-        "[sh, -c, 'echo $HEARTPROBE_ACTION $HEARTPROBE_SCOPE >>{}']",
-        path.display()
-    );
+    let note =
+        format!("[sh, -c, 'echo $HEARTPROBE_ACTION $HEARTPROBE_SCOPE >>{}']", path.display());
     let rest = format!(
         "incidents: {{resolve_after: 4s}}\n\
          actions: [{{name: tell, trigger: incidents, severities: [critical], command: {{start: {note}, end: {note}}}}}]\n{}",

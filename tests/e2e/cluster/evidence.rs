@@ -30,10 +30,7 @@ fn start_agent(cluster: &Cluster, folder: &Path, name: &str, address: &str) -> P
          reflect: {{listen: ['{address}:4862']}}\n"
     );
     fs::write(&file, config).unwrap();
-    Process::start(
-        &cluster.net.fleet,
-        heartprobe().args(["agent", "--config.file"]).arg(file),
-    )
+    Process::start(&cluster.net.fleet, heartprobe().args(["agent", "--config.file"]).arg(file))
 }
 
 fn until(monitors: &[Daemon<'_>], host: &str, state: State) {
@@ -71,11 +68,7 @@ fn rack_pages(third_probe: &str, rules: &[&str], verdict: State, kind: &str) {
     let targets = RACK.map(|name| format!("{{name: {name}, address: 198.19.1.{}}}", &name[1..]));
     let group = fleet(&[]).replace("[]", &format!("[{}]", targets.join(", ")));
     let monitors = [0, 1, 2].map(|number| {
-        let probe = if number == 2 {
-            third_probe
-        } else {
-            "tcp\n    port: 22"
-        };
+        let probe = if number == 2 { third_probe } else { "tcp\n    port: 22" };
         let config = format!("{group}    probe: {probe}\n{}", actions(&file));
         start(&cluster, number, &config)
     });
@@ -89,11 +82,7 @@ fn rack_pages(third_probe: &str, rules: &[&str], verdict: State, kind: &str) {
     let expect = |expected: &str| {
         let messages = || {
             let all = fs::read_to_string(&file).unwrap_or_default();
-            if may_die {
-                all.replace("restart\n", "")
-            } else {
-                all
-            }
+            if may_die { all.replace("restart\n", "") } else { all }
         };
         let _ = eventually(WITHIN, || messages().len() >= expected.len());
         assert_eq!(messages(), expected, "{}", monitors[0].log());
@@ -121,12 +110,7 @@ fn rack_pages(third_probe: &str, rules: &[&str], verdict: State, kind: &str) {
 #[test]
 fn resets_of_a_firewall_do_not_veto_the_page() {
     require_root!("nft");
-    rack_pages(
-        "tcp\n    port: 22",
-        &[RESETS, SILENCE],
-        State::Critical,
-        "down",
-    );
+    rack_pages("tcp\n    port: 22", &[RESETS, SILENCE], State::Critical, "down");
 }
 
 #[test]
@@ -139,12 +123,7 @@ fn resets_that_begin_with_the_silence_page_once() {
 #[test]
 fn older_kind_of_probe_does_not_veto_the_page() {
     require_root!("nft");
-    rack_pages(
-        "icmp",
-        &["tcp dport 22 reject with tcp reset"],
-        State::Up,
-        "zombie",
-    );
+    rack_pages("icmp", &["tcp dport 22 reject with tcp reset"], State::Up, "zombie");
 }
 
 #[test]
@@ -179,9 +158,7 @@ fn new_monitor_learns_who_owned_a_reused_address() {
 
     monitors.pop();
     monitors.push(start(&cluster, 2, &config));
-    monitors[2].until("it refuses web-9", WITHIN, |scrape| {
-        scrape.missed("db-1") >= Some(3)
-    });
+    monitors[2].until("it refuses web-9", WITHIN, |scrape| scrape.missed("db-1") >= Some(3));
     until(&monitors, "db-1", State::Dead);
     until(&monitors, "www", State::Up);
     for monitor in &monitors {
@@ -197,9 +174,7 @@ fn new_monitor_learns_who_owned_a_reused_address() {
     let new = monitors.pop().unwrap();
     drop(monitors);
     until_live(&new, 1);
-    new.until("it votes up", WITHIN, |scrape| {
-        scrape.state("db-1") == Some(State::Up)
-    });
+    new.until("it votes up", WITHIN, |scrape| scrape.state("db-1") == Some(State::Up));
 }
 
 #[test]
@@ -219,18 +194,14 @@ fn shared_match_does_not_follow_a_host_to_its_standby() {
     };
     let monitors = [0, 1, 2].map(|number| start(&cluster, number, &config(OLD)));
     for monitor in &monitors {
-        monitor.until("it knows db-1", WITHIN, |scrape| {
-            scrape.pongs("db-1") > Some(0)
-        });
+        monitor.until("it knows db-1", WITHIN, |scrape| scrape.pongs("db-1") > Some(0));
     }
     drop(original);
     until(&monitors, "db-1", State::Dead);
     for (number, monitor) in monitors.iter().enumerate() {
         monitor.configure(&configure(number, &cluster.addresses(), &config(STANDBY)));
         monitor.reload_and_wait();
-        monitor.until("it accepts db-2", WITHIN, |scrape| {
-            scrape.missed("db-1") == Some(0)
-        });
+        monitor.until("it accepts db-2", WITHIN, |scrape| scrape.missed("db-1") == Some(0));
     }
     until(&monitors, "db-1", State::Up);
     monitors[0].holds("db-1", State::Up, 5);

@@ -64,9 +64,7 @@ impl<'net> Trial<'net> {
         for (rack, nth) in ALREADY_DOWN {
             fleet.kill(&host(rack, nth));
         }
-        let namespaces: Vec<_> = (0..addresses.len())
-            .map(|one| cluster.namespace(one))
-            .collect();
+        let namespaces: Vec<_> = (0..addresses.len()).map(|one| cluster.namespace(one)).collect();
         let pager = Pager::start(&namespaces);
         let start = |number| {
             let files = folder_with_key('1');
@@ -76,20 +74,10 @@ impl<'net> Trial<'net> {
                  - {{name: pool, file_sd_configs: [{{files: [pool.json]}}]}}\n",
                 fleet.configure(files.path())
             );
-            Daemon::run_in(
-                files,
-                cluster.namespace(number),
-                &configure(number, &addresses, &rest),
-            )
+            Daemon::run_in(files, cluster.namespace(number), &configure(number, &addresses, &rest))
         };
         let monitors = (0..addresses.len()).map(start).collect();
-        let mut trial = Self {
-            cluster,
-            monitors,
-            fleet,
-            pager,
-            leader: 0,
-        };
+        let mut trial = Self { cluster, monitors, fleet, pager, leader: 0 };
         trial.until_healthy();
         trial.until_sent("start");
         let leader = poll(WITHIN, || trial.agreed_leader());
@@ -98,17 +86,9 @@ impl<'net> Trial<'net> {
     }
 
     fn agreed_leader(&self) -> Option<usize> {
-        let views: Vec<_> = self
-            .monitors
-            .iter()
-            .map(|one| one.json("cluster"))
-            .collect();
-        let is_agreed = views
-            .iter()
-            .all(|view| view["leader"] == views[0]["leader"]);
-        views
-            .iter()
-            .position(|view| is_agreed && view["leads"] == true)
+        let views: Vec<_> = self.monitors.iter().map(|one| one.json("cluster")).collect();
+        let is_agreed = views.iter().all(|view| view["leader"] == views[0]["leader"]);
+        views.iter().position(|view| is_agreed && view["leads"] == true)
     }
 
     fn followers(&self) -> impl Iterator<Item = usize> {
@@ -130,10 +110,7 @@ impl<'net> Trial<'net> {
     fn logs(&self) -> String {
         let logs: Vec<_> = self.monitors.iter().map(Daemon::log).collect();
         let (leader, messages) = (self.leader, self.pager.with(""));
-        format!(
-            "mon-{leader} led; the pager got {messages:#?}\n{}",
-            logs.join("\n")
-        )
+        format!("mon-{leader} led; the pager got {messages:#?}\n{}", logs.join("\n"))
     }
 
     #[track_caller]
@@ -150,12 +127,7 @@ impl<'net> Trial<'net> {
             let paging =
                 || self.monitors[number].json(&format!("targets/{target}"))["paging"].take();
             let is_so = eventually(WITHIN, || paging()["deliveries"] == expected);
-            assert!(
-                is_so,
-                "mon-{number}: not {state}: {}\n{}",
-                paging(),
-                self.logs()
-            );
+            assert!(is_so, "mon-{number}: not {state}: {}\n{}", paging(), self.logs());
         }
     }
 
@@ -166,11 +138,7 @@ impl<'net> Trial<'net> {
         self.until_sent(&start);
         let target = format!("{group}/{}", host(number, 1));
         self.until_page_is("delivered", &target, self.followers());
-        assert!(
-            self.pager.with("end critical").is_empty(),
-            "{}",
-            self.logs()
-        );
+        assert!(self.pager.with("end critical").is_empty(), "{}", self.logs());
         self.fleet.revive(&rack(number));
         self.until_sent(&end);
     }
@@ -203,11 +171,7 @@ fn leader_cannot_reach_the_pager(trial: &Trial<'_>) {
 }
 
 fn leader_drops_incoming_streams(trial: &Trial<'_>) {
-    filter(
-        trial.cluster.namespace(trial.leader),
-        "input",
-        "tcp dport 4864 drop",
-    );
+    filter(trial.cluster.namespace(trial.leader), "input", "tcp dport 4864 drop");
     trial.fleet.kill(&rack(4));
     trial.expect_page_and_recovery(4, "web");
 }
@@ -332,10 +296,7 @@ fn minority_that_regains_its_uplink_restarts_no_healthy_host() {
     // The leader and its neighbour still reach each other.
     let (router, addresses) = (&cluster.net.fleet, cluster.addresses());
     let neighbour = trial.followers().next().unwrap();
-    let minority = format!(
-        "{{ {}, {} }}",
-        addresses[trial.leader], addresses[neighbour]
-    );
+    let minority = format!("{{ {}, {} }}", addresses[trial.leader], addresses[neighbour]);
     for (inside, outside) in [("saddr", "daddr"), ("daddr", "saddr")] {
         let rule = format!("ip {inside} {minority} ip {outside} != {minority} drop");
         filter(router, "prerouting", &rule);
@@ -343,11 +304,7 @@ fn minority_that_regains_its_uplink_restarts_no_healthy_host() {
     thread::sleep(Duration::from_secs(25));
     // Streams reconnect in any order. The worst one gives the minority a quorum before it hears
     // the monitors that have taken over its hosts.
-    let late: Vec<_> = trial
-        .followers()
-        .skip(2)
-        .map(|one| &*addresses[one])
-        .collect();
+    let late: Vec<_> = trial.followers().skip(2).map(|one| &*addresses[one]).collect();
     let late = format!("{{ {} }}", late.join(", "));
     let rule = format!("insert rule inet fault one ip saddr != {late} ip daddr != {late} accept");
     router.run("nft", &[&rule]);

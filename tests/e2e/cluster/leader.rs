@@ -43,13 +43,7 @@ impl<'net> Monitors<'net> {
     }
 
     fn start_with(cluster: &'net Cluster, leader: String, groups: String) -> Self {
-        let mut monitors = Self {
-            cluster,
-            leader,
-            groups,
-            all: [None, None, None],
-            newest: 0,
-        };
+        let mut monitors = Self { cluster, leader, groups, all: [None, None, None], newest: 0 };
         (0..3).for_each(|number| monitors.run(number));
         monitors
     }
@@ -78,10 +72,7 @@ impl<'net> Monitors<'net> {
                 continue;
             };
             let token = report["fencing_token"].as_u64().unwrap_or(0);
-            assert!(
-                token >= self.newest,
-                "mon-{number} leads with an old token: {report}"
-            );
+            assert!(token >= self.newest, "mon-{number} leads with an old token: {report}");
             self.newest = token;
             leader = Some((number, token));
         }
@@ -93,11 +84,7 @@ impl<'net> Monitors<'net> {
         let begin = Instant::now();
         let next = poll(FOLLOWED, || self.leader(Some(gone)));
         let next = next.unwrap_or_else(|| panic!("nobody follows mon-{gone}: {:?}", self.logs()));
-        println!(
-            "mon-{} follows mon-{gone} after {:?}",
-            next.0,
-            begin.elapsed()
-        );
+        println!("mon-{} follows mon-{gone} after {:?}", next.0, begin.elapsed());
         next
     }
 
@@ -184,10 +171,7 @@ fn another_monitor_leads_when_the_leader_dies() {
     };
     let (code, status) = show(&["status"]);
     assert_eq!(code, Some(1), "one monitor is gone: {status}");
-    assert!(
-        status.contains(&format!("leader: mon-{second}\n")),
-        "{status}"
-    );
+    assert!(status.contains(&format!("leader: mon-{second}\n")), "{status}");
     let (_, votes) = show(&["votes", ALIVE]);
     let (_, json) = show(&["votes", ALIVE, "--output", "json"]);
     let json: Value = serde_json::from_str(&json).expect("it is JSON");
@@ -228,11 +212,7 @@ fn standby_takes_over_from_the_probing_leader() {
         };
         let alone = poll(FOLLOWED, is_alone);
         let states = [0, 1, 2].map(|number| probes(monitors, number));
-        assert!(
-            alone.is_some(),
-            "mon-{leader}: {states:?}\n{}",
-            monitors.logs()
-        );
+        assert!(alone.is_some(), "mon-{leader}: {states:?}\n{}", monitors.logs());
         println!("mon-{leader} alone probes after {:?}", begin.elapsed());
     };
     let first = monitors.until_agreed();
@@ -295,21 +275,13 @@ fn leader_steps_down_when_it_loses_its_key() {
     etcd.call("kv/deleterange", &format!(r#"{{"key": "{key}"}}"#));
     let has_one_new_leader = || {
         let reports = (0..3).filter_map(|number| monitors.report(number));
-        let tokens: Vec<_> = reports
-            .filter_map(|report| report["fencing_token"].as_u64())
-            .collect();
+        let tokens: Vec<_> =
+            reports.filter_map(|report| report["fencing_token"].as_u64()).collect();
         matches!(tokens[..], [token] if token > first).then_some(())
     };
-    assert!(
-        poll(FOLLOWED, has_one_new_leader).is_some(),
-        "{}",
-        monitors.logs()
-    );
+    assert!(poll(FOLLOWED, has_one_new_leader).is_some(), "{}", monitors.logs());
 
-    etcd.call(
-        "kv/put",
-        &format!(r#"{{"key": "{key}", "value": "{key}"}}"#),
-    );
+    etcd.call("kv/put", &format!(r#"{{"key": "{key}", "value": "{key}"}}"#));
     monitors.until_nobody_leads();
 }
 
@@ -345,15 +317,9 @@ fn etcd_accepts_a_password() {
     // What the file of the cluster's key holds, which every monitor has beside its configuration.
     let password = "1".repeat(32);
     for (method, question) in [
-        (
-            "user/add",
-            format!(r#"{{"name": "root", "password": "{password}"}}"#),
-        ),
+        ("user/add", format!(r#"{{"name": "root", "password": "{password}"}}"#)),
         ("role/add", r#"{"name": "root"}"#.to_owned()),
-        (
-            "user/grant",
-            r#"{"user": "root", "role": "root"}"#.to_owned(),
-        ),
+        ("user/grant", r#"{"user": "root", "role": "root"}"#.to_owned()),
         ("enable", "{}".to_owned()),
     ] {
         etcd.call(&format!("auth/{method}"), &question);
@@ -370,16 +336,11 @@ fn leader_acts_on_hosts_that_only_others_observe() {
     let etcd = Etcd::start(&cluster.net.fleet, 1);
     let names: Vec<_> = (1..=8).map(|host| format!("198.19.0.{host}")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let hosts = names
-        .iter()
-        .map(|name| Host::start(&cluster.net.fleet, name));
+    let hosts = names.iter().map(|name| Host::start(&cluster.net.fleet, name));
     let hosts: Vec<_> = hosts.collect();
     let log = ActionLog::new();
     let rule = log.rule_that_notes("$HEARTPROBE_ACTION $HEARTPROBE_TARGET $HEARTPROBE_TOKEN");
-    let options = format!(
-        "  leader: {{etcd: {}}}\n  observers: 1\n{rule}",
-        etcd.urls()
-    );
+    let options = format!("  leader: {{etcd: {}}}\n  observers: 1\n{rule}", etcd.urls());
     let mut monitors = Monitors::start_with(&cluster, options, fleet(&names));
     let (leader, token) = monitors.until_led();
     let observed = |monitors: &Monitors<'_>| {
@@ -395,9 +356,7 @@ fn leader_acts_on_hosts_that_only_others_observe() {
         (observed.iter().map(Vec::len).sum::<usize>() == names.len()).then_some(observed)
     };
     let observed = poll(FOLLOWED * 2, is_shared).unwrap_or_else(|| panic!("{}", monitors.logs()));
-    let elsewhere = names
-        .iter()
-        .position(|name| !observed[leader].contains(name));
+    let elsewhere = names.iter().position(|name| !observed[leader].contains(name));
     let elsewhere = elsewhere.expect("the leader has only its share");
     let name = names[elsewhere];
 
@@ -472,9 +431,5 @@ fn restart_continues_when_the_leader_is_killed() {
     }
     until(4, &monitors);
     let text = fs::read_to_string(&log).expect("it is ours");
-    assert_eq!(
-        text.matches("begin").count(),
-        2,
-        "one for each leader: {text}"
-    );
+    assert_eq!(text.matches("begin").count(), 2, "one for each leader: {text}");
 }

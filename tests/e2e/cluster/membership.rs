@@ -81,9 +81,7 @@ fn five_monitors_notice_failures_and_returns() {
         until_members(monitor, "left", 1);
         let age = [("peer", "mon-4")];
         monitor.until("nothing is shown of it", after(8), |scrape| {
-            scrape
-                .metric("heartprobe_cluster_peer_age_seconds", &age)
-                .is_none()
+            scrape.metric("heartprobe_cluster_peer_age_seconds", &age).is_none()
         });
         monitor.until_logged("monitor mon-4 has been stopped");
     }
@@ -121,9 +119,7 @@ fn monitor_with_a_new_address_is_found() {
     drop(second);
     cluster.namespace(1).ip("addr del 198.18.1.1/24 dev hp0");
     cluster.namespace(1).ip("addr add 198.18.1.7/24 dev hp0");
-    cluster
-        .namespace(1)
-        .ip("route replace 198.18.0.0/15 via 198.18.1.2");
+    cluster.namespace(1).ip("route replace 198.18.0.0/15 via 198.18.1.2");
     let moved = cluster.start(1);
     for monitor in [&first, &moved, &third] {
         until_members(monitor, "live", 3);
@@ -155,8 +151,5 @@ fn strangers_and_monitors_with_another_key_are_ignored() {
     });
     let scrape = first.scrape();
     assert_eq!(fate("ok")(&scrape), Some(0));
-    assert_eq!(
-        scrape.count("heartprobe_cluster_members", &[("state", "live")]),
-        Some(1)
-    );
+    assert_eq!(scrape.count("heartprobe_cluster_members", &[("state", "live")]), Some(1));
 }

@@ -44,11 +44,7 @@ fn now() -> String {
 /// Returns these fields of each item of a list, sorted.
 fn rows(list: &Value, fields: &[&str]) -> Vec<String> {
     let row = |item: &Value| {
-        fields
-            .iter()
-            .map(|field| item[field].to_string())
-            .collect::<Vec<_>>()
-            .join(" ")
+        fields.iter().map(|field| item[field].to_string()).collect::<Vec<_>>().join(" ")
     };
     let mut rows: Vec<_> = list.as_array().into_iter().flatten().map(row).collect();
     rows.sort();
@@ -81,26 +77,15 @@ impl Past {
         let mut sites = report["zones"].as_array().cloned().unwrap_or_default();
         sites.sort_by_key(|site| site["zone"].to_string());
         let all = std::iter::once(&report["total"]).chain(&sites);
-        let events = ask(
-            namespace,
-            &format!("events {window} --maintenance --limit 1000"),
-        );
+        let events = ask(namespace, &format!("events {window} --maintenance --limit 1000"));
         let mut events = rows(&events["events"], &["group", "target", "to"]);
         // A monitor can get two votes at once, and skip this state.
         events.retain(|event| !event.ends_with("\"critical\""));
         Self {
-            percents: all
-                .map(|sum| 100.0 * sum["availability"].as_f64().unwrap_or(0.0))
-                .collect(),
-            sites: rows(
-                &report["zones"],
-                &["zone", "outages", "maintenance_seconds", "observed"],
-            ),
+            percents: all.map(|sum| 100.0 * sum["availability"].as_f64().unwrap_or(0.0)).collect(),
+            sites: rows(&report["zones"], &["zone", "outages", "maintenance_seconds", "observed"]),
             events,
-            incidents: rows(
-                &ask(namespace, "incidents --since 1h")["incidents"],
-                &["id", "scope"],
-            ),
+            incidents: rows(&ask(namespace, "incidents --since 1h")["incidents"], &["id", "scope"]),
         }
     }
 
@@ -121,18 +106,9 @@ fn until_agreed(cluster: &Cluster, monitors: &[Daemon<'_>], window: &str) -> Pas
             .collect();
         // Asking is expensive, and copies arrive only every few seconds.
         std::thread::sleep(Duration::from_secs(1));
-        pasts
-            .iter()
-            .all(|one| pasts.iter().all(|other| one.agrees_with(other)))
-            .then_some(())
+        pasts.iter().all(|one| pasts.iter().all(|other| one.agrees_with(other))).then_some(())
     };
-    let logs = || {
-        monitors
-            .iter()
-            .map(Daemon::log)
-            .collect::<Vec<_>>()
-            .join("\n")
-    };
+    let logs = || monitors.iter().map(Daemon::log).collect::<Vec<_>>().join("\n");
     assert!(poll(WITHIN, agree).is_some(), "{pasts:#?}\n{}", logs());
     pasts.swap_remove(0)
 }
@@ -144,14 +120,11 @@ fn monitors_agree_on_the_past_after_a_partition_and_a_lost_disk() {
     let fleet = Racks::start(&cluster.net, 6, 8);
     let start = |number: usize| {
         let files = folder_with_key('1');
-        let rest = format!(
-            "  observers: 2\n{DEFAULTS}{}",
-            fleet.configure(files.path())
-        );
+        let rest = format!("  observers: 2\n{DEFAULTS}{}", fleet.configure(files.path()));
         let mut program = Command::new("sh");
-        program.arg("-c").arg(format!(
-            "exec \"$0\" \"$@\" --web.external-url http://mon-{number}.invalid"
-        ));
+        program
+            .arg("-c")
+            .arg(format!("exec \"$0\" \"$@\" --web.external-url http://mon-{number}.invalid"));
         program.arg(heartprobe().get_program());
         let config = configure(number, &cluster.addresses(), &rest);
         Daemon::run_by_in(program, files, cluster.namespace(number), &config)
@@ -174,15 +147,9 @@ fn monitors_agree_on_the_past_after_a_partition_and_a_lost_disk() {
     }
     for (number, monitor) in monitors.iter().enumerate() {
         until_down(monitor, 4);
-        let deaths = ask(
-            cluster.namespace(number),
-            &format!("events --since {since} --state dead"),
-        );
-        assert_eq!(
-            rows(&deaths["events"], &["target"]).len(),
-            failed.len(),
-            "{deaths}"
-        );
+        let deaths =
+            ask(cluster.namespace(number), &format!("events --since {since} --state dead"));
+        assert_eq!(rows(&deaths["events"], &["target"]).len(), failed.len(), "{deaths}");
     }
     for host in &failed {
         fleet.revive(host);
@@ -193,15 +160,10 @@ fn monitors_agree_on_the_past_after_a_partition_and_a_lost_disk() {
     cluster.set_reachable(3, false);
     fleet.kill(FRA);
     until_down(&monitors[0], 1 + 19);
-    ask(
-        cluster.namespace(0),
-        "maintenance add rack=r01 --for 3s --reason cables",
-    );
+    ask(cluster.namespace(0), "maintenance add rack=r01 --for 3s --reason cables");
     let has_ended = || {
-        (api(&monitors[1], "events?maintenance=true")
-            .to_string()
-            .contains("has ended"))
-        .then_some(())
+        (api(&monitors[1], "events?maintenance=true").to_string().contains("has ended"))
+            .then_some(())
     };
     poll(WITHIN, has_ended).unwrap();
     fleet.revive(FRA);
@@ -212,24 +174,13 @@ fn monitors_agree_on_the_past_after_a_partition_and_a_lost_disk() {
     let window = format!("--since {since} --until {}", now());
     let past = until_agreed(&cluster, &monitors, &window);
     assert!(past.sites[1].starts_with("\"fra\" 19 0.0 1.0"), "{past:#?}");
-    assert!(
-        !past.sites[2].ends_with(" 0.0 1.0"),
-        "it lacks the maintenance: {past:#?}"
-    );
-    assert!(
-        past.incidents
-            .iter()
-            .any(|incident| incident.contains("site=fra")),
-        "{past:#?}"
-    );
+    assert!(!past.sites[2].ends_with(" 0.0 1.0"), "it lacks the maintenance: {past:#?}");
+    assert!(past.incidents.iter().any(|incident| incident.contains("site=fra")), "{past:#?}");
 
     drop(monitors.remove(0));
     monitors.insert(0, start(0));
     let after = until_agreed(&cluster, &monitors, &window);
-    assert!(
-        after.percents[2] < 99.0 && after.events == past.events,
-        "{past:#?} {after:#?}"
-    );
+    assert!(after.percents[2] < 99.0 && after.events == past.events, "{past:#?} {after:#?}");
     for monitor in &monitors {
         assert_pages_list_each_event_once(monitor, &now());
     }
@@ -260,15 +211,9 @@ fn assert_graphs_name_their_shard(monitor: &Daemon<'_>, namespace: &Namespace) {
         "/probes \\d+ of these 12 hosts/.test(document.querySelector('.smoke')?.textContent)",
     );
     let targets = api(monitor, "targets?group=web");
-    let elsewhere = targets["targets"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .find(|target| target["elsewhere"] == true);
-    let path = format!(
-        "/targets/web/{}",
-        elsewhere.unwrap()["target"].as_str().unwrap()
-    );
+    let elsewhere =
+        targets["targets"].as_array().unwrap().iter().find(|target| target["elsewhere"] == true);
+    let path = format!("/targets/web/{}", elsewhere.unwrap()["target"].as_str().unwrap());
     browser.open(&format!("http://{}{path}", Daemon::web()));
     browser.until(&format!(
         "document.querySelectorAll('.smoke a[href$=\".invalid{path}\"]').length === 2"
@@ -280,22 +225,14 @@ fn backup_of_a_running_monitor_restores_its_past() {
     require_root!();
     let net = Net::new();
     let (fleet, files, backups) = (Racks::start(&net, 3, 4), folder(), folder());
-    let (config, storage) = (
-        format!("{DEFAULTS}{}", fleet.configure(files.path())),
-        files.path().to_owned(),
-    );
+    let (config, storage) =
+        (format!("{DEFAULTS}{}", fleet.configure(files.path())), files.path().to_owned());
     let manual =
         fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/operating.md")).unwrap();
     let run_from_manual = |start: &str| {
-        let line = manual
-            .lines()
-            .find(|line| line.trim().starts_with(start))
-            .unwrap();
+        let line = manual.lines().find(|line| line.trim().starts_with(start)).unwrap();
         let line = line.replace("/var/lib/heartprobe", storage.to_str().unwrap());
-        let status = Command::new("sh")
-            .args(["-c", &line])
-            .current_dir(backups.path())
-            .status();
+        let status = Command::new("sh").args(["-c", &line]).current_dir(backups.path()).status();
         status.unwrap().code()
     };
     fleet.kill(&host(0, 1));
@@ -304,17 +241,9 @@ fn backup_of_a_running_monitor_restores_its_past() {
     let since = now();
     fleet.kill(FRA);
     until_down(&monitor, 1 + 6);
-    ask(
-        &net.monitor,
-        "maintenance add rack=r01 --for 1h --reason cables",
-    );
-    poll(WITHIN, || {
-        api(&monitor, "incidents")
-            .to_string()
-            .contains("site=fra")
-            .then_some(())
-    })
-    .unwrap();
+    ask(&net.monitor, "maintenance add rack=r01 --for 1h --reason cables");
+    poll(WITHIN, || api(&monitor, "incidents").to_string().contains("site=fra").then_some(()))
+        .unwrap();
     let window = format!("--since {since} --until {}", now());
     fleet.revive(FRA);
     until_down(&monitor, 1);
@@ -323,10 +252,7 @@ fn backup_of_a_running_monitor_restores_its_past() {
     monitor.until_incidents_are_saved();
     monitor.until_events_are_saved();
     let past = Past::ask(&net.monitor, &window);
-    assert!(
-        past.percents[2] < 99.0 && past.events.len() >= 6,
-        "{past:#?}"
-    );
+    assert!(past.percents[2] < 99.0 && past.events.len() >= 6, "{past:#?}");
 
     assert!(matches!(run_from_manual("tar --create"), Some(0 | 1)));
     let monitor = monitor.restart_unready(Signal::KILL, || {

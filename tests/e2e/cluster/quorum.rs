@@ -32,9 +32,8 @@ fn answer_only(monitors: &'static [u8]) -> Behaviour {
 
 fn until(daemon: &Daemon<'_>, host: &str, state: State) {
     let within = after(8) + SILENCE;
-    daemon.until(&format!("{host} is {state:?}"), within, |scrape| {
-        scrape.state(host) == Some(state)
-    });
+    daemon
+        .until(&format!("{host} is {state:?}"), within, |scrape| scrape.state(host) == Some(state));
 }
 
 /// Waits until monitors are told to disagree about the host, or no longer.
@@ -54,9 +53,7 @@ fn host_is_dead_when_most_monitors_agree() {
     until_all_up(&monitors);
 
     host.now(answer_only(&[1, 2]));
-    monitors[0].until("it misses the host", after(8), |scrape| {
-        scrape.missed(HOST) >= Some(5)
-    });
+    monitors[0].until("it misses the host", after(8), |scrape| scrape.missed(HOST) >= Some(5));
     for monitor in &monitors {
         monitor.holds(HOST, State::Up, 4);
         until_disputed(monitor, Some(1.0));
@@ -244,14 +241,10 @@ fn monitor_that_only_others_reach_is_named() {
         let output = cluster.namespace(0).enter(|| command.output());
         String::from_utf8_lossy(&output.expect("it runs").stdout).into_owned()
     };
-    let text = poll(4 * SILENCE, || {
-        Some(status()).filter(|text| text.contains("only through others"))
-    });
+    let text =
+        poll(4 * SILENCE, || Some(status()).filter(|text| text.contains("only through others")));
     let text = text.unwrap_or_else(|| panic!("{}", status()));
-    assert!(
-        text.contains("neither TCP nor UDP arrives from mon-1"),
-        "{text}"
-    );
+    assert!(text.contains("neither TCP nor UDP arrives from mon-1"), "{text}");
     assert!(!text.contains("only by UDP"), "{text}");
 }
 
@@ -290,10 +283,7 @@ fn monitors_find_each_other_while_a_name_server_is_down() {
     let cluster = Cluster::new(3);
     let dns = Dns::start(&cluster.net.monitor);
     dns.set("mon-1.example.org", "198.18.1.1");
-    dns.write(
-        "resolv.conf",
-        "nameserver 127.0.0.2\nnameserver 127.0.0.1\n",
-    );
+    dns.write("resolv.conf", "nameserver 127.0.0.2\nnameserver 127.0.0.1\n");
     // It takes questions and never answers.
     let down = || UdpSocket::bind("127.0.0.2:53");
     let _down = cluster.net.monitor.enter(down).expect("the port is free");

@@ -78,10 +78,8 @@ fn until_shared(
     let is_shared = || {
         let scrapes = scrapes(monitors);
         check(&scrapes);
-        let all: u64 = scrapes
-            .iter()
-            .map(|scrape| scrape.sum("heartprobe_share_targets", &[]))
-            .sum();
+        let all: u64 =
+            scrapes.iter().map(|scrape| scrape.sum("heartprobe_share_targets", &[])).sum();
         let counts = [count(&scrapes, "up"), count(&scrapes, "dead")];
         (counts == expected && all == expected.iter().sum::<u64>()).then_some(())
     };
@@ -90,10 +88,7 @@ fn until_shared(
         let states = ["pending", "up", "critical", "dead", "unknown"];
         let counts = states.map(|state| (state, count(&scrapes, state)));
         let logs: Vec<_> = monitors.iter().flatten().map(Daemon::log).collect();
-        panic!(
-            "not within {within:?}: {expected:?}, but {counts:?}\n{}",
-            logs.join("\n")
-        )
+        panic!("not within {within:?}: {expected:?}, but {counts:?}\n{}", logs.join("\n"))
     });
     since.elapsed()
 }
@@ -121,11 +116,7 @@ fn kill_one_after_the_other(monitors: u8, observers: u64) {
         let took = until_shared(&monitors, expected, TAKEN_OVER + SLACK, |scrapes| {
             // Nobody is lost on the way, and who was dead is still dead.
             for state in ["critical", "unknown", "zombie", "pending"] {
-                assert_eq!(
-                    count(scrapes, state),
-                    0,
-                    "{state}, after {killed} was killed"
-                );
+                assert_eq!(count(scrapes, state), 0, "{state}, after {killed} was killed");
             }
         });
         println!("{observers} observers: taken over within {took:?}");
@@ -171,10 +162,8 @@ fn every_monitor_knows_the_whole_fleet() {
             (output.status.code(), text)
         };
         let status = || ask(&["status", "--group", "dead", "--nagios"]);
-        let all_dead = format!(
-            "targets: {0} dead; critical group=dead: {0} of {0} hosts down",
-            DEAD.1
-        );
+        let all_dead =
+            format!("targets: {0} dead; critical group=dead: {0} of {0} hosts down", DEAD.1);
         let knows = || (status().1.contains(&all_dead)).then_some(());
         assert!(poll(SLACK, knows).is_some(), "{}", status().1);
         assert_eq!(status().0, Some(2));
@@ -184,11 +173,7 @@ fn every_monitor_knows_the_whole_fleet() {
         // While another monitor is behind schedule, this one observes all targets.
         let all = || ask(&["targets", "--limit", "1000", "--output", "json"]).1;
         let lists_others = || all().contains(r#""elsewhere":true"#).then_some(());
-        assert!(
-            poll(Duration::from_mins(1), lists_others).is_some(),
-            "{}",
-            all()
-        );
+        assert!(poll(Duration::from_mins(1), lists_others).is_some(), "{}", all());
         let (_, events) = ask(&["events", "--state", "dead", "--csv"]);
         let is_listed = |host| events.contains(&format!(",198.18.64.{host},"));
         assert!((1..=DEAD.1).all(is_listed), "{events}");
@@ -244,21 +229,11 @@ fn zombie_keeps_its_verdict_with_its_next_observer() {
     let until = |monitors: &[Option<Daemon<'_>>], wanted: State| {
         let is_so = || observer(monitors, "web-1").filter(|&(_, state)| state == wanted);
         let found = poll(Duration::from_secs(15), is_so);
-        found
-            .unwrap_or_else(|| panic!("not {wanted:?}: {:?}", observer(monitors, "web-1")))
-            .0
+        found.unwrap_or_else(|| panic!("not {wanted:?}: {:?}", observer(monitors, "web-1"))).0
     };
     let beat = || {
         let mut beat = heartprobe();
-        beat.args([
-            "beat",
-            "--host",
-            "web-1",
-            "--service",
-            "app",
-            "--interval",
-            "200ms",
-        ]);
+        beat.args(["beat", "--host", "web-1", "--service", "app", "--interval", "200ms"]);
         beat.args((0..3).flat_map(|number| ["--to".into(), format!("198.18.{number}.1")]));
         Process::start(&fleet.cluster.net.fleet, &mut beat)
     };
@@ -267,9 +242,8 @@ fn zombie_keeps_its_verdict_with_its_next_observer() {
     for daemon in monitors.iter().flatten() {
         let stranger = [("fate", "stranger")];
         let ok = [("fate", "ok")];
-        let scrape = daemon.until("beats arrive", SLACK, |scrape| {
-            scrape.sum("heartprobe_beats_total", &ok) > 0
-        });
+        let scrape = daemon
+            .until("beats arrive", SLACK, |scrape| scrape.sum("heartprobe_beats_total", &ok) > 0);
         assert_eq!(scrape.sum("heartprobe_beats_total", &stranger), 0);
     }
     drop(beats);
@@ -293,10 +267,7 @@ fn zombie_keeps_its_verdict_with_its_next_observer() {
         let targets: Value = serde_json::from_str(&page.body).expect("it is JSON");
         let target = &targets[0];
         assert_eq!(target["state"], "zombie", "{target}");
-        assert_eq!(
-            target["cause"],
-            "the host is reachable, but app sends no heartbeats"
-        );
+        assert_eq!(target["cause"], "the host is reachable, but app sends no heartbeats");
         assert_eq!(target["votes"][second]["state"], "zombie", "{target}");
     }
     let _beats = beat();

@@ -67,12 +67,7 @@ impl<'a> Sender<'a> {
         let socket = net.fleet.enter(|| UdpSocket::bind((from, 0))).unwrap();
         socket.connect((to, BEAT_PORT)).unwrap();
         let beat = Message::beat(identity(host), identity("app"), 0, SOCKET_ACK_PERIOD, 0);
-        Self {
-            net,
-            socket,
-            key: OLD_KEY,
-            last: Message { boot: 7, ..beat }.with_details(),
-        }
+        Self { net, socket, key: OLD_KEY, last: Message { boot: 7, ..beat }.with_details() }
     }
 
     fn next(&mut self) -> Message {
@@ -157,10 +152,7 @@ fn both_paths_give_the_same_answers() {
         sender.last.seq += 100;
         assert!(!sender.beat(), "a gap");
         sender.until_acked_by(is_ebpf);
-        let stale = |replay: Message, time| Message {
-            time,
-            ..replay.refusal(BeatFate::Stale)
-        };
+        let stale = |replay: Message, time| Message { time, ..replay.refusal(BeatFate::Stale) };
         sender.exchange(first, stale(first, sender.last.time));
         let of_old_sender = sender.next();
         sender.last.epoch += SOCKET_ACK_PERIOD;
@@ -170,16 +162,12 @@ fn both_paths_give_the_same_answers() {
         for (key, old_senders) in [(OLD_KEY, 1), (NEW_KEY, 0), (OLD_KEY, 1)] {
             sender.key = key;
             sender.until_acked_by(is_ebpf);
-            let counted = daemon
-                .scrape()
-                .count("heartprobe_previous_key_senders", &[]);
+            let counted = daemon.scrape().count("heartprobe_previous_key_senders", &[]);
             assert_eq!(counted, Some(old_senders));
         }
-        daemon.until(
-            "an ack for each heartbeat and the repeat",
-            WITHIN,
-            |scrape| scrape.count("heartprobe_acks_total", &[]) == Some(scrape.beats("ok") + 1),
-        );
+        daemon.until("an ack for each heartbeat and the repeat", WITHIN, |scrape| {
+            scrape.count("heartprobe_acks_total", &[]) == Some(scrape.beats("ok") + 1)
+        });
 
         daemon.reload(&config(top, host, "1h"));
         let tells_new_timeout = || {

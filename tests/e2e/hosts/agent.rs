@@ -122,10 +122,8 @@ fn is_silent(monitor: &Hearing, service: &str) {
 fn service_sends_beats_while_its_check_passes() {
     let monitor = Hearing::new();
     let service = "{name: a, check: {command: [test, -e, flag]}, interval: 100ms, timeout: 5s}";
-    let agent = Agent::start(&config(
-        &monitor,
-        &format!("session_timeout: 2s\nservices: [{service}]"),
-    ));
+    let agent =
+        Agent::start(&config(&monitor, &format!("session_timeout: 2s\nservices: [{service}]")));
     agent.until_logged("a does not work, no more beats: exited with 1");
     is_silent(&monitor, "a");
 
@@ -136,20 +134,15 @@ fn service_sends_beats_while_its_check_passes() {
     assert!(beat.wants_ack() && beat.boot != 0 && beat.epoch != 0);
     let (later, _) = monitor.until("a few more", |beat| is("a")(beat) && beat.seq >= 5);
     assert_eq!(later.epoch, beat.epoch);
-    let (own, _) = monitor.until("with its load", |beat| {
-        is("agent")(beat) && beat.health >> 16 <= 10_000
-    });
+    let (own, _) =
+        monitor.until("with its load", |beat| is("agent")(beat) && beat.health >> 16 <= 10_000);
     assert!(own.epoch != beat.epoch, "each service counts for itself");
 
     fs::remove_file(agent.flag()).unwrap();
     let stopped = || (agent.lines_with("no more beats").len() == 2).then_some(());
     assert!(poll(PATIENCE, stopped).is_some());
     is_silent(&monitor, "a");
-    assert_eq!(
-        agent.lines_with("a works").len(),
-        1,
-        "each change is logged once"
-    );
+    assert_eq!(agent.lines_with("a works").len(), 1, "each change is logged once");
     assert_eq!(agent.lines_with("does not work").len(), 2);
     agent.end();
 }
@@ -169,15 +162,8 @@ services:
     is_silent(&monitor, "hangs");
     is_silent(&monitor, "gone");
     monitor.until("the good one's, still", is("good"));
-    let up = |service| {
-        agent
-            .scrape()
-            .metric("heartprobe_agent_check_up", &[("service", service)])
-    };
-    assert_eq!(
-        (up("hangs"), up("good"), up("agent")),
-        (Some(0.0), Some(1.0), None)
-    );
+    let up = |service| agent.scrape().metric("heartprobe_agent_check_up", &[("service", service)]);
+    assert_eq!((up("hangs"), up("good"), up("agent")), (Some(0.0), Some(1.0), None));
     agent.end();
 }
 
@@ -188,30 +174,19 @@ fn monitor_without_acks_is_logged_once_until_it_recovers() {
     let at = monitor.at().to_string();
     agent.until_logged(&format!("no ack from {at} for 0.15 s"));
     let both = [("service", "agent"), ("monitor", &*at)];
-    assert_eq!(
-        agent.scrape().count("heartprobe_agent_acks_total", &both),
-        Some(0)
-    );
+    assert_eq!(agent.scrape().count("heartprobe_agent_acks_total", &both), Some(0));
     monitor.forget();
     // What is not an ack of its own changes nothing.
     let (beat, from) = monitor.beat();
     monitor.send(&beat, from);
-    monitor.send(
-        &Message {
-            epoch: beat.epoch ^ 1,
-            ..beat.ack()
-        },
-        from,
-    );
+    monitor.send(&Message { epoch: beat.epoch ^ 1, ..beat.ack() }, from);
     monitor.ack(&monitor.beat().0, from);
     agent.until_logged(&format!("{at} acks beats again"));
     agent.until("the ack is counted", |scrape| {
         scrape.count("heartprobe_agent_acks_total", &both) == Some(1)
             && scrape.count("heartprobe_agent_beats_total", &both) > Some(3)
-            && scrape.metric(
-                "heartprobe_agent_last_ack_timestamp_seconds",
-                &[("monitor", &at)],
-            ) > Some(1.7e9)
+            && scrape.metric("heartprobe_agent_last_ack_timestamp_seconds", &[("monitor", &at)])
+                > Some(1.7e9)
     });
     assert_eq!(agent.scrape().all("heartprobe_build_info", &[]).count(), 1);
     agent.end();
@@ -265,10 +240,7 @@ services:
     );
     is_silent(&monitor, "bad");
     let asked = fs::read_to_string(folder.path().join("asked")).unwrap();
-    assert!(
-        asked.contains("is-active --quiet -- good.service\n"),
-        "{asked}"
-    );
+    assert!(asked.contains("is-active --quiet -- good.service\n"), "{asked}");
     agent.end();
 }
 
@@ -300,11 +272,8 @@ fn reload_keeps_remaining_services_and_ignores_a_bad_file() {
     assert!(after.seq > before.seq);
     is_silent(&monitor, "b");
     let scrape = agent.scrape();
-    let series = |service| {
-        scrape
-            .all("heartprobe_agent_beats_total", &[("service", service)])
-            .count()
-    };
+    let series =
+        |service| scrape.all("heartprobe_agent_beats_total", &[("service", service)]).count();
     assert_eq!((series("a"), series("b"), series("c")), (1, 0, 1));
     agent.end();
 }
@@ -403,9 +372,7 @@ fn trial_shows_the_checks_and_asks_the_monitor() {
     let check = |services: &str| {
         fs::write(file(&folder), config(&monitor, services)).unwrap();
         let mut command = heartprobe();
-        command
-            .args(["agent", "--check", "--config.file"])
-            .arg(file(&folder));
+        command.args(["agent", "--check", "--config.file"]).arg(file(&folder));
         let output = thread::scope(|scope| {
             let running = scope.spawn(|| command.output().unwrap());
             while !running.is_finished() {
@@ -423,10 +390,7 @@ fn trial_shows_the_checks_and_asks_the_monitor() {
     let good = "services: [{name: good, check: {command: ['true']}}]";
     let (code, said) = check(good);
     assert_eq!(code, Some(0), "{said}");
-    assert!(
-        said.contains("command true") && said.contains("works, "),
-        "{said}"
-    );
+    assert!(said.contains("command true") && said.contains("works, "), "{said}");
     let knows = format!("{} knows host web-1", monitor.at());
     assert!(said.contains(&knows), "{said}");
 

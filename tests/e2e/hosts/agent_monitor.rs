@@ -21,9 +21,7 @@ use rustix::process::Signal;
 const EXAMPLES: [&str; 2] = ["beat.py", "beat.sh"];
 
 fn until_within(daemon: &Daemon<'_>, state: State, begin: Instant, within: Duration) {
-    daemon.until(&format!("{state:?}"), within + SLACK, |scrape| {
-        scrape.state(HOST) == Some(state)
-    });
+    daemon.until(&format!("{state:?}"), within + SLACK, |scrape| scrape.state(HOST) == Some(state));
     eprintln!("{state:?} after {:?}, bound {within:?}", begin.elapsed());
 }
 
@@ -104,9 +102,8 @@ fn agent_reports_a_monitor_that_does_not_receive_it() {
     let daemon = monitor(&net, "agent");
     let agent = Agent::start(&net, "");
     until_up(&daemon, &["agent"], &agent);
-    let acked = daemon.until("acks", after(4), |scrape| {
-        scrape.count("heartprobe_acks_total", &[]) >= Some(3)
-    });
+    let acked = daemon
+        .until("acks", after(4), |scrape| scrape.count("heartprobe_acks_total", &[]) >= Some(3));
     assert_eq!(acked.beats("stranger"), 0);
     // Beats get there and no ack comes back: who should give it does not run.
     daemon.signal(Signal::STOP);
@@ -127,16 +124,12 @@ fn agent_reports_a_wrong_key() {
     daemon.until_state(HOST, State::Up);
     agent.until_logged("does not know the service agent of this host");
     daemon.until_logged("not configured");
-    daemon.until("its beats are counted", after(4), |scrape| {
-        scrape.beats("stranger") >= 3
-    });
+    daemon.until("its beats are counted", after(4), |scrape| scrape.beats("stranger") >= 3);
 }
 
 fn beat(net: &Net, arguments: &[&str]) -> Process {
     let mut command = heartprobe();
-    command
-        .args(["beat", "--to", MONITOR, "--host", HOST])
-        .args(arguments);
+    command.args(["beat", "--to", MONITOR, "--host", HOST]).args(arguments);
     Process::start(&net.fleet, &mut command)
 }
 
@@ -164,10 +157,7 @@ fn exit_code_of_a_beat_says_whether_it_was_acked() {
     let key = files.path().join("key");
     fs::write(&key, "000102030405060708090a0b0c0d0e0f\n").expect("the folder is ours");
     let key = key.to_str().expect("a plain path");
-    assert_eq!(
-        code(&["--service", "backup", "--ack", "--key", key]),
-        Some(1)
-    );
+    assert_eq!(code(&["--service", "backup", "--ack", "--key", key]), Some(1));
     let scrape = daemon.scrape();
     assert!(scrape.beats("forged") >= 1 && scrape.beats("stranger") >= 2);
 
@@ -185,10 +175,7 @@ fn wrapped_command_sends_beats_while_it_runs() {
     let daemon = monitor(&net, "agent, job");
     let started = Instant::now();
     let wrapped = ["--service", "job", "--interval", "200ms", "--ack", "--"];
-    let mut job = beat(
-        &net,
-        &[&wrapped[..], &["sh", "-c", "sleep 4; exit 7"]].concat(),
-    );
+    let mut job = beat(&net, &[&wrapped[..], &["sh", "-c", "sleep 4; exit 7"]].concat());
     daemon.until_service(HOST, "job", State::Up, after(4));
     daemon.until_state(HOST, State::Up);
     let code = job.exit(RUN).code();
@@ -255,14 +242,7 @@ fn beats_of_other_clients_are_accepted() {
     for name in EXAMPLES {
         let mut command = Command::new(examples.join(name));
         command
-            .args([
-                "--to",
-                "198.18.0.1:4863",
-                "--host",
-                "web-1",
-                "--service",
-                name,
-            ])
+            .args(["--to", "198.18.0.1:4863", "--host", "web-1", "--service", name])
             .arg("--key")
             .arg(&key);
         if name == "beat.py" {
@@ -288,10 +268,8 @@ fn senders_follow_a_monitor_to_its_new_address() {
     let config =
         format!("host: {HOST}\nmonitors: [mon.example.org]\nbeat_interval: 200ms\nsocket: off\n");
     fs::write(&file, config).unwrap();
-    let agent = Process::start(
-        &net.fleet,
-        dns.heartprobe().args(["agent", "--config.file"]).arg(file),
-    );
+    let agent =
+        Process::start(&net.fleet, dns.heartprobe().args(["agent", "--config.file"]).arg(file));
     let arguments =
         format!("beat --to mon.example.org --host {HOST} --service web --interval 200ms --ack");
     let _sender = Process::start(&net.fleet, dns.heartprobe().args(arguments.split(' ')));
@@ -315,10 +293,7 @@ fn host_stays_dead_when_another_takes_its_address() {
              reflect: {{listen: ['{address}:4862']}}\n"
         );
         fs::write(&file, config).unwrap();
-        Process::start(
-            &net.fleet,
-            heartprobe().args(["agent", "--config.file"]).arg(file),
-        )
+        Process::start(&net.fleet, heartprobe().args(["agent", "--config.file"]).arg(file))
     };
     // The witness's heartbeats leave from that address too, and must not look like a rename.
     let config = format!(

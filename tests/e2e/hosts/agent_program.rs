@@ -31,9 +31,7 @@ fn agent_program_answers_pings_and_sends_heartbeats() {
     let daemon = monitor_with(&net, "agent, queue", "5m");
 
     let agent = start("agent --config.file agent.yml");
-    let mut beat = start(&format!(
-        "beat --to {MONITOR} --host {HOST} --service queue --ack"
-    ));
+    let mut beat = start(&format!("beat --to {MONITOR} --host {HOST} --service queue --ack"));
     assert!(beat.exit(RUN).success(), "{}", beat.stderr());
     for service in ["agent", "queue"] {
         daemon.until_service(HOST, service, State::Up, after(20));
@@ -48,9 +46,7 @@ fn agent_program_answers_pings_and_sends_heartbeats() {
     let ping = || {
         let mut command = heartprobe();
         command.args(["ping", "--count", "1", HOST]);
-        Process::start(&net.monitor, &mut command)
-            .exit(RUN)
-            .success()
+        Process::start(&net.monitor, &mut command).exit(RUN).success()
     };
     assert!(!ping());
     let reflector = start("reflect");

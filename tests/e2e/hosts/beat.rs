@@ -61,10 +61,8 @@ fn single_beat_names_its_sender() {
 #[test]
 fn every_monitor_must_ack_and_only_valid_acks_count() {
     let [one, other] = [Hearing::new(), Hearing::new()];
-    let mut sender = Process::start_here(&mut beat(
-        &[&one, &other],
-        &["--ack", "--ack-timeout", "3s"],
-    ));
+    let mut sender =
+        Process::start_here(&mut beat(&[&one, &other], &["--ack", "--ack-timeout", "3s"]));
     let (first, from) = one.beat();
     assert!(first.wants_ack());
     one.ack(&first, from);
@@ -72,22 +70,10 @@ fn every_monitor_must_ack_and_only_valid_acks_count() {
     assert_eq!(beat.epoch, first.epoch);
     let wrong = [
         beat,
-        Message {
-            epoch: beat.epoch ^ 1,
-            ..beat.ack()
-        },
-        Message {
-            seq: beat.seq + 1,
-            ..beat.ack()
-        },
-        Message {
-            sent: beat.sent ^ 1,
-            ..beat.ack()
-        },
-        Message {
-            received: beat.received ^ 1,
-            ..beat.ack()
-        },
+        Message { epoch: beat.epoch ^ 1, ..beat.ack() },
+        Message { seq: beat.seq + 1, ..beat.ack() },
+        Message { sent: beat.sent ^ 1, ..beat.ack() },
+        Message { received: beat.received ^ 1, ..beat.ack() },
     ];
     for wrong in &wrong {
         other.send(wrong, from);
@@ -102,10 +88,7 @@ fn every_monitor_must_ack_and_only_valid_acks_count() {
     let (second, from) = other.until("the second", |beat| beat.seq == 2);
     other.ack(&second, from);
     assert_eq!(sender.exit(SLACK).code(), Some(0), "{}", sender.stderr());
-    assert!(
-        one.beat_within(Duration::from_millis(1)).is_none(),
-        "it had acked the first"
-    );
+    assert!(one.beat_within(Duration::from_millis(1)).is_none(), "it had acked the first");
     assert_eq!(sender.stderr(), "", "cron mails what is printed");
 }
 
@@ -114,10 +97,7 @@ fn exit_code_is_1_after_three_beats_without_an_ack() {
     let monitor = Hearing::new();
     let (code, said) = code(&mut beat(&[&monitor], &["--ack", "--ack-timeout", "50ms"]));
     assert_eq!(code, Some(1), "{said}");
-    assert!(
-        said.contains(&format!("no ack from {}", monitor.at())),
-        "{said}"
-    );
+    assert!(said.contains(&format!("no ack from {}", monitor.at())), "{said}");
     let numbers: Vec<u32> = (0..3).map(|_| monitor.beat().0.seq).collect();
     assert_eq!(numbers, [1, 2, 3]);
     assert!(monitor.beat_within(Duration::from_millis(1)).is_none());
@@ -158,10 +138,7 @@ fn unresolved_name_is_reported() {
     let mut sender = beat_to_nobody(&net, &[]);
     assert_eq!(sender.exit(PATIENCE).code(), Some(1));
     let said = sender.stderr();
-    assert!(
-        said.contains("cannot resolve no-such-host.invalid"),
-        "{said}"
-    );
+    assert!(said.contains("cannot resolve no-such-host.invalid"), "{said}");
 }
 
 #[test]
@@ -240,10 +217,7 @@ fn textfile_continues_from_run_to_run() {
     assert_eq!(acked.exit(SLACK).code(), Some(0));
     let scrape = read();
     assert_eq!(scrape.count("heartprobe_beat_sent_total", &labels), Some(1));
-    assert_eq!(
-        scrape.count("heartprobe_beat_acked_total", &labels),
-        Some(1)
-    );
+    assert_eq!(scrape.count("heartprobe_beat_acked_total", &labels), Some(1));
     let last_ack = "heartprobe_beat_last_ack_timestamp_seconds";
     let time = scrape.metric(last_ack, &labels).unwrap();
     assert!(time > 1.7e9);
@@ -252,34 +226,21 @@ fn textfile_continues_from_run_to_run() {
     assert_eq!(code(&mut beat(&[&monitor], &arguments)).0, Some(1));
     let scrape = read();
     assert_eq!(scrape.count("heartprobe_beat_sent_total", &labels), Some(4));
-    assert_eq!(
-        scrape.count("heartprobe_beat_acked_total", &labels),
-        Some(1)
-    );
-    assert_eq!(
-        scrape.metric(last_ack, &labels),
-        Some(time),
-        "it is not forgotten"
-    );
+    assert_eq!(scrape.count("heartprobe_beat_acked_total", &labels), Some(1));
+    assert_eq!(scrape.metric(last_ack, &labels), Some(time), "it is not forgotten");
 }
 
 /// Returns a script that writes its process id and what it gets of signals to the file.
 fn script(file: &Path, rest: &str) -> Vec<String> {
     let file = file.display();
     let script = format!("trap 'echo TERM >> {file}; exit 9' TERM; echo $$ > {file}; {rest}");
-    ["--interval", "20ms", "--", "sh", "-c", &script]
-        .map(Into::into)
-        .into()
+    ["--interval", "20ms", "--", "sh", "-c", &script].map(Into::into).into()
 }
 
 #[test]
 fn wrapped_command_sends_beats_and_returns_its_exit_code() {
     let monitor = Hearing::new();
-    for (script, expected) in [
-        ("exit 0", 0),
-        ("sleep 0.2; exit 7", 7),
-        ("kill -KILL $$", 137),
-    ] {
+    for (script, expected) in [("exit 0", 0), ("sleep 0.2; exit 7", 7), ("kill -KILL $$", 137)] {
         let around = ["--interval", "20ms", "--", "sh", "-c", script];
         let (code, said) = code(&mut beat(&[&monitor], &around));
         assert_eq!(code, Some(expected), "{script}\n{said}");
@@ -288,11 +249,7 @@ fn wrapped_command_sends_beats_and_returns_its_exit_code() {
     monitor.forget();
     let none = code(&mut beat(&[&monitor], &["--", "/nonexistent/command"]));
     assert_eq!(none.0, Some(127), "{}", none.1);
-    assert!(
-        none.1.contains("cannot run /nonexistent/command"),
-        "{}",
-        none.1
-    );
+    assert!(none.1.contains("cannot run /nonexistent/command"), "{}", none.1);
     assert!(monitor.beat_within(Duration::from_millis(1)).is_none());
 
     // It may end before there is time for a beat.
@@ -306,11 +263,7 @@ fn wrapped_command_sends_beats_and_returns_its_exit_code() {
 fn result_of_the_command_is_reported() {
     let monitor = Hearing::new();
     let missing = ["/nonexistent/command"];
-    for (command, expected) in [
-        (&["true"][..], 0),
-        (&["sh", "-c", "exit 7"], 7),
-        (&missing, 127),
-    ] {
+    for (command, expected) in [(&["true"][..], 0), (&["sh", "-c", "exit 7"], 7), (&missing, 127)] {
         let around = [&["--exit-status", "--"], command].concat();
         let mut wrapper = Process::start_here(&mut beat(&[&monitor], &around));
         let (report, from) = monitor.beat();
@@ -360,10 +313,5 @@ fn unreachable_monitor_does_not_stop_the_command() {
     let net = Net::new();
     let around = ["--interval", "20ms", "--", "sh", "-c", "sleep 0.2; exit 4"];
     let mut wrapper = beat_to_nobody(&net, &around);
-    assert_eq!(
-        wrapper.exit(PATIENCE).code(),
-        Some(4),
-        "{}",
-        wrapper.stderr()
-    );
+    assert_eq!(wrapper.exit(PATIENCE).code(), Some(4), "{}", wrapper.stderr());
 }

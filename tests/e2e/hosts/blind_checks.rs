@@ -55,11 +55,7 @@ impl Host {
         let (net, files) = (Net::new(), folder());
         chown(files.path(), Some(NOBODY), None).unwrap();
         let monitor = net.monitor.enter(Hearing::new);
-        let host = Self {
-            net,
-            monitor,
-            files,
-        };
+        let host = Self { net, monitor, files };
         host.write("systemctl", &format!("#!/bin/sh\n{SYSTEMCTL}\n"), 0o755);
         host
     }
@@ -224,10 +220,7 @@ fn agent_without_descriptors_harms_no_service() {
     let flags = ["--web.listen-address", "127.0.0.1:9865"];
     let server = host.start(heartprobe_as_nobody(), &checks[..1], &flags);
     until_logged(&server, "serving metrics");
-    let host = Host {
-        monitor: host.net.monitor.enter(Hearing::new),
-        ..host
-    };
+    let host = Host { monitor: host.net.monitor.enter(Hearing::new), ..host };
     let agent = host.start(heartprobe_as_nobody(), &checks, &[]);
     for (name, _) in checks {
         until_logged(&agent, &format!("{name} works"));
@@ -242,10 +235,7 @@ fn agent_without_descriptors_harms_no_service() {
 fn trial_warns_of_another_user_and_of_a_unit_without_a_process() {
     require_root!();
     let host = Host::new();
-    let checks = [
-        ("db", "systemd: db.service"),
-        ("all", "systemd: umbrella.service"),
-    ];
+    let checks = [("db", "systemd: db.service"), ("all", "systemd: umbrella.service")];
     let warns_of_user = |program| {
         let mut trial = host.start(program, &checks, &["--check"]);
         let ended = || {
@@ -278,10 +268,7 @@ fn trial_and_log_say_why_a_unit_cannot_be_restarted() {
         ("masked.service", "masked.service is masked"),
         ("missing.service", "systemd has no unit missing.service"),
         ("guarded.service", "guarded.service has RefuseManualStop"),
-        (
-            "alias.service",
-            "alias.service is an alias, and polkit sees only the name real.service",
-        ),
+        ("alias.service", "alias.service is an alias, and polkit sees only the name real.service"),
     ];
     let units = problems.iter().map(|(unit, _)| *unit);
     let services = units.chain(["real.service", "real"]).map(|unit| {
@@ -300,8 +287,5 @@ fn trial_and_log_say_why_a_unit_cannot_be_restarted() {
         assert!(said.contains(&format!("WARNING: {problem}")), "{said}");
         until_logged(&agent, &format!("exited with 1; {problem}"));
     }
-    until_logged(
-        &agent,
-        "-- real: exited with 1; if systemd does not allow it",
-    );
+    until_logged(&agent, "-- real: exited with 1; if systemd does not allow it");
 }

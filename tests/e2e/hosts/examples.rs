@@ -70,12 +70,7 @@ fn sends_the_bytes_of_heartprobe(example_name: &str) {
         assert_eq!(beat, expected(&beat, "web-1", &name), "{name}");
         assert_ne!(beat.epoch, 0);
         // The time that this machine is up may count times of sleep, too.
-        assert!(
-            beat.time + 60_000_000_000 > now(),
-            "{} of {}",
-            beat.time,
-            now()
-        );
+        assert!(beat.time + 60_000_000_000 > now(), "{} of {}", beat.time, now());
         assert!(monitor.beat_within(Duration::from_millis(1)).is_none());
     }
 }
@@ -94,10 +89,7 @@ fn bash_client_sends_the_same_bytes() {
 #[test]
 fn clients_default_to_the_zero_key_and_this_host() {
     require_programs!("python3");
-    let name = rustix::system::uname()
-        .nodename()
-        .to_string_lossy()
-        .into_owned();
+    let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
     for program in ["beat.py", "beat.sh"] {
         let monitor = Hearing::new();
         let mut command = example(program);
@@ -122,10 +114,7 @@ fn python_client_accepts_only_a_valid_ack() {
     let mut python = python_with_ack(&monitor, "2");
     let (beat, from) = monitor.beat();
     assert!(beat.wants_ack());
-    let wrong = Message {
-        epoch: beat.epoch ^ 1,
-        ..beat.ack()
-    };
+    let wrong = Message { epoch: beat.epoch ^ 1, ..beat.ack() };
     for message in [beat, wrong] {
         monitor.send(&message, from);
     }
@@ -140,17 +129,8 @@ fn python_client_gives_up_after_three_beats() {
     require_programs!("python3");
     let monitor = Hearing::new();
     let mut python = python_with_ack(&monitor, "0.05");
-    assert_eq!(
-        python.exit(SLACK * 2).code(),
-        Some(1),
-        "{}",
-        python.stderr()
-    );
-    assert!(
-        python.stderr().contains("no ack from"),
-        "{}",
-        python.stderr()
-    );
+    assert_eq!(python.exit(SLACK * 2).code(), Some(1), "{}", python.stderr());
+    assert!(python.stderr().contains("no ack from"), "{}", python.stderr());
     let numbers: Vec<u32> = (0..3).map(|_| monitor.beat().0.seq).collect();
     assert_eq!(numbers, [1, 2, 3]);
 }
@@ -172,11 +152,7 @@ fn both_clients_report_a_failure() {
 
 #[test]
 fn bash_client_prints_its_usage() {
-    for arguments in [
-        &["--to", "127.0.0.1:9"][..],
-        &["--to"],
-        &["--service", "a", "b"],
-    ] {
+    for arguments in [&["--to", "127.0.0.1:9"][..], &["--to"], &["--service", "a", "b"]] {
         let output = example("beat.sh").args(arguments).output().unwrap();
         assert_eq!(output.status.code(), Some(2), "{output:?}");
         assert!(output.stderr.starts_with(b"usage:"), "{output:?}");

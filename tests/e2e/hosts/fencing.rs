@@ -103,20 +103,12 @@ impl<'net> Standby<'net> {
             });
         }
         let leader = poll(RUN, || {
-            let shard = |number: &usize| {
-                monitors[*number]
-                    .scrape()
-                    .sum("heartprobe_share_targets", &[])
-            };
+            let shard =
+                |number: &usize| monitors[*number].scrape().sum("heartprobe_share_targets", &[]);
             let observers: Vec<_> = (0..3).filter(|number| shard(number) > 0).collect();
             (observers.len() == 1).then(|| observers[0])
         });
-        Self {
-            leader: leader.expect("only one monitor observes"),
-            monitors,
-            files,
-            _agent: agent,
-        }
+        Self { leader: leader.expect("only one monitor observes"), monitors, files, _agent: agent }
     }
 
     fn start_job(&self) -> Process {

@@ -53,10 +53,7 @@ fn job_of_a_zombie_does_not_run() {
     assert!(poll(after(4), acked).is_some(), "{:?}", run(&of_work));
     assert_eq!(run(&of_work), (Some(3), true, String::new()));
     assert_eq!(run(&[]), (Some(3), true, String::new()));
-    not_run(
-        &["--service", "wrok"],
-        "the agent has no service named wrok",
-    );
+    not_run(&["--service", "wrok"], "the agent has no service named wrok");
 
     work.process.signal(Signal::KILL);
     work.process.exit(RUN);
@@ -138,11 +135,7 @@ fn job_survives_a_restart_of_the_agent_but_not_of_its_service() {
     work.process.signal(Signal::KILL);
     work.process.exit(RUN);
     assert_eq!(job.exit(RUN).code(), Some(NOT_NOW));
-    assert!(
-        job.stderr().contains("work does not work"),
-        "{}",
-        job.stderr()
-    );
+    assert!(job.stderr().contains("work does not work"), "{}", job.stderr());
 }
 
 #[test]
@@ -153,15 +146,8 @@ fn job_follows_a_service_that_sends_its_own_heartbeats() {
     let agent = Agent::start(&net, "");
     let app = Service::of(HOST, "app").start(&net.fleet);
     let expect = |options: &[&str], code, reason: &str| {
-        let arguments = [
-            &["--service", "app"],
-            options,
-            &["--", "sh", "-c", "exit 3"],
-        ]
-        .concat();
-        let output = guard(files.path(), &agent.socket(), &arguments)
-            .output()
-            .unwrap();
+        let arguments = [&["--service", "app"], options, &["--", "sh", "-c", "exit 3"]].concat();
+        let output = guard(files.path(), &agent.socket(), &arguments).output().unwrap();
         let said = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(code), "{said}");
         assert!(said.contains(reason), "{said}");
@@ -171,9 +157,7 @@ fn job_follows_a_service_that_sends_its_own_heartbeats() {
     expect(&["--kill"], NOT_NOW, "remove --kill");
 
     app.stop();
-    daemon.until("a zombie", RUN, |scrape| {
-        scrape.state(HOST) == Some(State::Zombie)
-    });
+    daemon.until("a zombie", RUN, |scrape| scrape.state(HOST) == Some(State::Zombie));
     expect(&[], NOT_NOW, "says dead");
     app.resume();
     until_up(&daemon, &["agent", "app"], &agent);

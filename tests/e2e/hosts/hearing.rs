@@ -239,11 +239,8 @@ fn changes_nothing(hostile: Hostile, fate: &str) {
             for _ in 0..times {
                 // Like the service's next beat but for one thing, and an ack is asked for.
                 let last = sender.sent().pop().expect("it beats");
-                let next = Message {
-                    seq: last.seq + 1_000,
-                    time: last.time + 1_000_000_000,
-                    ..last
-                };
+                let next =
+                    Message { seq: last.seq + 1_000, time: last.time + 1_000_000_000, ..last };
                 hostile(sender, next.with_ack(true));
             }
         };
@@ -330,10 +327,7 @@ fn signed_message_of_another_kind_is_malformed() {
     let other: Hostile = |sender, beat| sender.send(&beat.ack());
     changes_nothing(other, "malformed");
     let ping: Hostile = |sender, beat| {
-        sender.send(&Message {
-            kind: Kind::Ping,
-            ..beat
-        });
+        sender.send(&Message { kind: Kind::Ping, ..beat });
     };
     changes_nothing(ping, "malformed");
 }
@@ -342,10 +336,7 @@ fn signed_message_of_another_kind_is_malformed() {
 fn beat_of_an_unknown_service_is_counted_as_unknown() {
     require_root!();
     let stranger: Hostile = |sender, beat| {
-        sender.send(&Message {
-            sent: identity("unknown"),
-            ..beat
-        });
+        sender.send(&Message { sent: identity("unknown"), ..beat });
     };
     changes_nothing(stranger, "stranger");
 }
@@ -371,12 +362,7 @@ fn each_beat_that_requests_an_ack_gets_one() {
     scene(&service, |daemon, sender| {
         let until_acks = |acks| {
             let heard = poll(after(4), || (sender.acks() >= acks).then_some(()));
-            assert!(
-                heard.is_some(),
-                "{} of {acks}\n{}",
-                sender.acks(),
-                daemon.log()
-            );
+            assert!(heard.is_some(), "{} of {acks}\n{}", sender.acks(), daemon.log());
         };
         sender.beats(50);
         until_acks(50);
@@ -415,9 +401,7 @@ fn burst_of_beats_is_counted_completely() {
     require_root!();
     let service = Service::of(HOST, "web").every(Duration::from_millis(2));
     scene(&service, |daemon, sender| {
-        poll(Duration::from_secs(5), || {
-            (sender.count() >= 1_000).then_some(())
-        });
+        poll(Duration::from_secs(5), || (sender.count() >= 1_000).then_some(()));
         sender.stop();
         let count = sender.count();
         let scrape = until_figures(daemon, count, 0, 0);

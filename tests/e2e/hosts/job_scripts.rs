@@ -21,28 +21,14 @@ fn requests_and_configuration_for_0_2_0_work_and_refusals_are_shown() {
     write_secrets(files.path());
     let config = "jobs: [{name: backup, every: 1M, token_file: uuid}]";
     let daemon = Daemon::run_by_in(listening(), files, &net.monitor, config);
-    assert!(
-        daemon
-            .until_logged("means months")
-            .contains("jobs[0].every")
-    );
-    let queries = [
-        "host=db-1",
-        "status=ok",
-        "msg=copied+3/3",
-        "rid=7",
-        "rid=7",
-        "exit=3",
-    ];
+    assert!(daemon.until_logged("means months").contains("jobs[0].every"));
+    let queries = ["host=db-1", "status=ok", "msg=copied+3/3", "rid=7", "rid=7", "exit=3"];
     let statuses = queries.map(|query| curl(&net.monitor, &format!("/{UUID}?{query}")));
     assert_eq!(statuses, [200, 200, 200, 200, 200, 400]);
     let job = until_job(&daemon, "backup", "ok");
     assert_eq!(job["runs"].as_array().unwrap().len(), 4);
     let shown = printed(&net.monitor, "jobs");
-    assert!(
-        shown.contains("a request for backup was refused at"),
-        "{shown}"
-    );
+    assert!(shown.contains("a request for backup was refused at"), "{shown}");
 }
 
 #[test]

@@ -28,26 +28,13 @@ pub const UUID: &str = "5bf66975-d4c7-4bf5-bcc8-b8d8a82ea278";
 
 fn beat(host: &str, job: &str, command: &[&str]) -> Command {
     let mut beat = heartprobe();
-    beat.args([
-        "beat",
-        "--to",
-        "198.18.0.1",
-        "--host",
-        host,
-        "--job",
-        job,
-        "--",
-    ])
-    .args(command);
+    beat.args(["beat", "--to", "198.18.0.1", "--host", host, "--job", job, "--"]).args(command);
     beat
 }
 
 fn run(net: &Net, mut beat: Command) -> (Option<i32>, String) {
     let output = net.fleet.enter(|| beat.output()).unwrap();
-    (
-        output.status.code(),
-        String::from_utf8(output.stderr).unwrap(),
-    )
+    (output.status.code(), String::from_utf8(output.stderr).unwrap())
 }
 
 #[track_caller]
@@ -61,21 +48,14 @@ pub fn until_job(daemon: &Daemon<'_>, name: &str, state: &str) -> Value {
 pub fn listening() -> Command {
     let mut shell = Command::new("sh");
     shell
-        .args([
-            "-c",
-            &format!(r#"exec "$0" "$@" --beats.listen-address {BEATS}"#),
-        ])
+        .args(["-c", &format!(r#"exec "$0" "$@" --beats.listen-address {BEATS}"#)])
         .arg(heartprobe().get_program());
     shell.env("RUST_LOG", "debug");
     shell
 }
 
 pub fn write_secrets(folder: &Path) {
-    fs::write(
-        folder.join("url-secret"),
-        "0123456789abcdef0123456789abcdef\n",
-    )
-    .unwrap();
+    fs::write(folder.join("url-secret"), "0123456789abcdef0123456789abcdef\n").unwrap();
     fs::write(folder.join("uuid"), UUID).unwrap();
 }
 
@@ -94,14 +74,7 @@ pub fn path_of(namespace: &Namespace, folder: &Path, name: &str) -> String {
 }
 
 pub fn curl(namespace: &Namespace, path: &str) -> u16 {
-    http::post(
-        namespace,
-        BEATS.parse().unwrap(),
-        path,
-        "the output of the job",
-    )
-    .unwrap()
-    .status
+    http::post(namespace, BEATS.parse().unwrap(), path, "the output of the job").unwrap().status
 }
 
 #[test]
@@ -113,30 +86,18 @@ fn failed_job_has_an_incident_and_leaves_its_host_up() {
         fleet(&[HOST])
     );
     let (_host, daemon) = Host::watched(&net, HOST, &config);
-    assert_eq!(
-        run(&net, beat(HOST, "backup", &["true"])),
-        (Some(0), String::new())
-    );
+    assert_eq!(run(&net, beat(HOST, "backup", &["true"])), (Some(0), String::new()));
     until_job(&daemon, "backup", "ok");
     let (code, log) = run(&net, beat("another-host", "backup", &["true"]));
     assert!(code == Some(0) && log.contains("does not know it"), "{log}");
 
-    assert_eq!(
-        run(&net, beat(HOST, "backup", &["sh", "-c", "exit 3"])).0,
-        Some(3)
-    );
+    assert_eq!(run(&net, beat(HOST, "backup", &["sh", "-c", "exit 3"])).0, Some(3));
     let scope = format!("job job={HOST}/backup");
     let failed = until_open(&daemon, &[&scope]).remove(0);
-    assert_eq!(
-        failed["summary"],
-        format!("backup on {HOST} failed with status 3")
-    );
+    assert_eq!(failed["summary"], format!("backup on {HOST} failed with status 3"));
     let scrape = daemon.holds(HOST, State::Up, 3);
     assert_eq!(
-        scrape.count(
-            "heartprobe_job_state",
-            &[("job_name", "backup"), ("state", "failed")]
-        ),
+        scrape.count("heartprobe_job_state", &[("job_name", "backup"), ("state", "failed")]),
         Some(1)
     );
 
@@ -144,10 +105,7 @@ fn failed_job_has_an_incident_and_leaves_its_host_up() {
     daemon.until_state(HOST, State::Up);
     assert_eq!(until_open(&daemon, &[&scope])[0]["id"], failed["id"]);
     let runs = printed(&net.monitor, "jobs backup");
-    assert!(
-        runs.contains("failed with status 3") && runs.contains("succeeded"),
-        "{runs}"
-    );
+    assert!(runs.contains("failed with status 3") && runs.contains("succeeded"), "{runs}");
     let browser = Browser::start(&net.monitor);
     browser.open(&format!("http://{}/jobs?job=backup", Daemon::web()));
     browser.until("document.querySelectorAll('#page tbody tr').length === 2 && document.body.innerText.includes('status 3')");
@@ -156,16 +114,10 @@ fn failed_job_has_an_incident_and_leaves_its_host_up() {
 
     let mut hanging = Process::start(&net.fleet, &mut beat(HOST, "backup", &["sleep", "100"]));
     let summary = until_open(&daemon, &[&scope])[0]["summary"].to_string();
-    assert!(
-        summary.contains("has run for") && summary.contains(", usually "),
-        "{summary}"
-    );
+    assert!(summary.contains("has run for") && summary.contains(", usually "), "{summary}");
     hanging.signal(Signal::TERM);
     assert_eq!(hanging.exit(WITHIN).code(), Some(143));
-    assert_eq!(
-        until_job(&daemon, "backup", "failed")["runs"][0]["exit_status"],
-        143
-    );
+    assert_eq!(until_job(&daemon, "backup", "failed")["runs"][0]["exit_status"], 143);
 }
 
 #[test]
@@ -176,10 +128,7 @@ fn output_of_a_selected_job_reaches_only_the_rule_that_asks() {
     let (folder, _host) = (files.path().to_owned(), Host::start(&net.fleet, HOST));
     let rule = |name: &str, output: &str| {
         let file = folder.join(name);
-        let start = format!(
-            r#"[sh, -c, 'echo "<$HEARTPROBE_OUTPUT>" >> {}']"#,
-            file.display()
-        );
+        let start = format!(r#"[sh, -c, 'echo "<$HEARTPROBE_OUTPUT>" >> {}']"#, file.display());
         format!(
             "{{name: {name}, trigger: incidents, output: {output}, command: {{start: {start}}}}}"
         )
@@ -224,14 +173,8 @@ fn output_of_a_selected_job_reaches_only_the_rule_that_asks() {
     );
 
     assert_eq!(curl(&net.monitor, &url), 200);
-    let added = printed(
-        &net.monitor,
-        "maintenance add job_name=dump --for 1h --reason tape",
-    );
-    assert!(
-        added.contains(&format!("these are: job {HOST}/dump")),
-        "{added}"
-    );
+    let added = printed(&net.monitor, "maintenance add job_name=dump --for 1h --reason tape");
+    assert!(added.contains(&format!("these are: job {HOST}/dump")), "{added}");
     let listed = printed(&net.monitor, "maintenance list");
     assert!(listed.contains(&format!("job {HOST}/dump")), "{listed}");
     failing();
@@ -243,10 +186,7 @@ fn job_of_a_dead_host_is_no_second_incident() {
     require_root!();
     let net = Net::new();
     let hosts = [HOST, ALIVE].map(|host| Host::start(&net.fleet, host));
-    let config = format!(
-        "{}\nincidents: {{resolve_after: 0s}}\n",
-        fleet(&[HOST, ALIVE])
-    );
+    let config = format!("{}\nincidents: {{resolve_after: 0s}}\n", fleet(&[HOST, ALIVE]));
     let daemon = Daemon::run(&net.monitor, &config);
     daemon.until_state(HOST, State::Up);
     hosts[0].now(silent());
@@ -256,10 +196,7 @@ fn job_of_a_dead_host_is_no_second_incident() {
     daemon.reload(&format!("{config}jobs: [{}, {}]", job(HOST), job(ALIVE)));
     let [own, other] = [HOST, ALIVE].map(|host| format!("job job={host}/sync"));
     let summary = until_open(&daemon, &[&down, &other])[1]["summary"].to_string();
-    assert!(
-        summary.contains(&format!("sync on {ALIVE} did not start at ")),
-        "{summary}"
-    );
+    assert!(summary.contains(&format!("sync on {ALIVE} did not start at ")), "{summary}");
     hosts[0].now(answer());
     until_open(&daemon, &[&own, &other]);
 }
@@ -276,33 +213,18 @@ fn stopped_job_and_service_are_found_although_the_monitor_keeps_restarting() {
     let mut daemon = Daemon::run(&net.monitor, &config);
     run(&net, beat(HOST, "backup", &[]));
     let mut service = heartprobe();
-    service.args([
-        "beat",
-        "--to",
-        "198.18.0.1",
-        "--host",
-        HOST,
-        "--service",
-        "cron",
-        "--ack",
-    ]);
+    service.args(["beat", "--to", "198.18.0.1", "--host", HOST, "--service", "cron", "--ack"]);
     assert_eq!(run(&net, service).0, Some(0));
     for _ in 0..12 {
         // Each run is shorter than a session.
         thread::sleep(Duration::from_secs(3));
-        let dead = daemon
-            .scrape()
-            .sum("heartprobe_services", &[("state", "dead")]);
+        let dead = daemon.scrape().sum("heartprobe_services", &[("state", "dead")]);
         if dead == 2 && json(&daemon, "jobs")["jobs"][0]["state"] == "missed" {
             return;
         }
         daemon = daemon.restart(Signal::TERM);
     }
-    panic!(
-        "{:#}\n{:#}",
-        json(&daemon, "services"),
-        json(&daemon, "jobs")
-    );
+    panic!("{:#}\n{:#}", json(&daemon, "services"), json(&daemon, "jobs"));
 }
 
 #[test]
@@ -322,34 +244,14 @@ fn url_of_healthchecks_reports_a_job_and_opens_nothing_else() {
         assert_eq!(curl(&net.monitor, &format!("/{UUID}{suffix}")), 200);
         assert_eq!(until_job(&daemon, "backup", state)["fault"], fault);
     }
-    assert_eq!(
-        until_job(&daemon, "backup", "failed")["runs"]
-            .as_array()
-            .unwrap()
-            .len(),
-        3
-    );
+    assert_eq!(until_job(&daemon, "backup", "failed")["runs"].as_array().unwrap().len(), 3);
     until_open(&daemon, &["job job=backup"]);
-    let refused = [
-        "/metrics",
-        "/api/v1/jobs",
-        "/",
-        &format!("/{UUID}x"),
-        &format!("/{UUID}/256"),
-    ];
-    assert_eq!(
-        refused.map(|path| curl(&net.monitor, path)),
-        [404, 404, 404, 404, 400]
-    );
+    let refused = ["/metrics", "/api/v1/jobs", "/", &format!("/{UUID}x"), &format!("/{UUID}/256")];
+    assert_eq!(refused.map(|path| curl(&net.monitor, path)), [404, 404, 404, 404, 400]);
     assert!((0..1_000).any(|_| curl(&net.monitor, &format!("/{UUID}?exit=1")) == 429));
     assert_eq!(curl(&net.monitor, &format!("/{UUID}/fail")), 200);
     let other = path_of(&net.monitor, &folder, "other");
-    assert_eq!(
-        http::get(&net.monitor, BEATS.parse().unwrap(), &other)
-            .unwrap()
-            .body,
-        "OK"
-    );
+    assert_eq!(http::get(&net.monitor, BEATS.parse().unwrap(), &other).unwrap().body, "OK");
     until_job(&daemon, "other", "ok");
     let pages = ["jobs", "monitor", "incidents", "summary", "events"]
         .map(|path| json(&daemon, path).to_string());
@@ -365,37 +267,23 @@ fn confirmed_reports_survive_a_kill() {
     let config = "jobs: [{name: backup, every: 30d, token_file: uuid}, {name: other, every: 30d}]";
     let storage = files.path().to_owned();
     let daemon = Daemon::run_by_in(listening(), files, &net.monitor, config);
-    for suffix in ["/log"; 40]
-        .into_iter()
-        .chain(["/start?rid=", "/0?rid=", "/start?rid="])
-    {
+    for suffix in ["/log"; 40].into_iter().chain(["/start?rid=", "/0?rid=", "/start?rid="]) {
         assert_eq!(curl(&net.monitor, &format!("/{UUID}{suffix}")), 200);
     }
     let output = "x".repeat(10 << 20);
-    let answer = http::post(
-        &net.monitor,
-        BEATS.parse().unwrap(),
-        &format!("/{UUID}/2?rid="),
-        &output,
-    );
+    let answer =
+        http::post(&net.monitor, BEATS.parse().unwrap(), &format!("/{UUID}/2?rid="), &output);
     assert_eq!(answer.unwrap().status, 200);
     let daemon = daemon.restart_by(listening(), Signal::KILL);
     until_job(&daemon, "backup", "failed");
-    assert_eq!(
-        run(&net, beat("any", "other", &["false"])),
-        (Some(1), String::new())
-    );
+    assert_eq!(run(&net, beat("any", "other", &["false"])), (Some(1), String::new()));
     let daemon = daemon.restart_by(listening(), Signal::KILL);
     until_job(&daemon, "other", "failed");
 
     // No file can take the place of a folder.
     for name in ["jobs-recent.json.gz", "jobs.json.gz"] {
         let path = storage.join(name);
-        let replace = || {
-            fs::remove_file(&path)
-                .and_then(|()| fs::create_dir(&path))
-                .ok()
-        };
+        let replace = || fs::remove_file(&path).and_then(|()| fs::create_dir(&path)).ok();
         assert!(poll(WITHIN, replace).is_some());
     }
     assert_eq!(curl(&net.monitor, &format!("/{UUID}")), 503);
@@ -411,10 +299,7 @@ fn url_of_a_job_is_printed_while_a_discovery_source_is_down() {
     write_secrets(files.path());
     let config = "jobs: [{name: backup, every: 1h, token_file: uuid}]\ngroups: [{name: web, http_sd_configs: [{url: 'http://127.0.0.1:8099/'}]}]";
     fs::write(files.path().join("heartprobe.yml"), config).unwrap();
-    assert_eq!(
-        path_of(&net.monitor, files.path(), "backup"),
-        format!("/{UUID}")
-    );
+    assert_eq!(path_of(&net.monitor, files.path(), "backup"), format!("/{UUID}"));
 }
 
 #[test]
@@ -446,10 +331,8 @@ fn one_monitor_of_a_cluster_is_enough_to_tell() {
     assert_eq!(curl(cluster.namespace(2), &format!("/{UUID}/3")), 200);
     let id = |monitor| until_open(monitor, &["job job=backup"])[0]["id"].clone();
     assert!(
-        poll(WITHIN, || (id(&first) == id(&second)
-            && id(&first) == id(&third))
-        .then_some(()))
-        .is_some()
+        poll(WITHIN, || (id(&first) == id(&second) && id(&first) == id(&third)).then_some(()))
+            .is_some()
     );
     assert!(until_job(&first, "backup", "failed")["runs"][0]["duration_seconds"].is_number());
 
@@ -480,20 +363,14 @@ fn cluster_of_jobs_alone_alerts() {
         cluster.start_by(
             heartprobe(),
             number,
-            &configure(
-                number,
-                &cluster.addresses(),
-                "jobs: [{name: backup, every: 1d}]",
-            ),
+            &configure(number, &cluster.addresses(), "jobs: [{name: backup, every: 1d}]"),
         )
     });
     until_heard(&monitors[1], 1);
     let status = || printed(cluster.namespace(1), "status --nagios");
     assert!(
-        poll(WITHIN, || status()
-            .starts_with("HEARTPROBE OK: jobs: 1 pending")
-            .then_some(()))
-        .is_some(),
+        poll(WITHIN, || status().starts_with("HEARTPROBE OK: jobs: 1 pending").then_some(()))
+            .is_some(),
         "{}",
         status()
     );

@@ -24,10 +24,7 @@ fn senders_with_the_previous_key_are_counted_and_named() {
         fs::write(path.join(name), digit.repeat(32)).unwrap();
     }
     let start = |namespace, arguments: &str| {
-        Process::start(
-            namespace,
-            heartprobe().args(arguments.split(' ')).current_dir(&path),
-        )
+        Process::start(namespace, heartprobe().args(arguments.split(' ')).current_dir(&path))
     };
     let configure_agent = |keys| {
         // Without acks, eBPF counts the heartbeats, and the monitor's sockets see only the first.
@@ -44,17 +41,12 @@ fn senders_with_the_previous_key_are_counted_and_named() {
         )
     };
     let run_job = |key| {
-        let mut job = start(
-            &net.fleet,
-            &format!("beat --to {MONITOR} --job backup --key {key}"),
-        );
+        let mut job = start(&net.fleet, &format!("beat --to {MONITOR} --job backup --key {key}"));
         assert!(job.exit(RUN).success(), "{}", job.stderr());
     };
     let daemon = Daemon::run_in(files, &net.monitor, &config("current: old"));
     let expect = |count, line: &str| {
-        daemon.until(line, RUN, |scrape| {
-            scrape.count(SENDERS, &[]) == Some(count)
-        });
+        daemon.until(line, RUN, |scrape| scrape.count(SENDERS, &[]) == Some(count));
         let mut status = start(&net.monitor, "status");
         status.exit(RUN);
         assert!(status.stdout().contains(line), "{}", status.stdout());
@@ -66,10 +58,7 @@ fn senders_with_the_previous_key_are_counted_and_named() {
     assert_eq!(scrape.count(SENDERS, &[]), None);
 
     daemon.reload(&config("current: new, previous: old"));
-    expect(
-        2,
-        &format!("previous key: agent on web/{HOST}, job backup\n"),
-    );
+    expect(2, &format!("previous key: agent on web/{HOST}, job backup\n"));
     configure_agent("current: new");
     agent.signal(Signal::HUP);
     expect(1, "1 sender still uses the previous key: job backup\n");
@@ -98,16 +87,11 @@ groups: [{{name: web, services: [agent, app], {settings}, targets: [{targets}]}}
         pager.until(&["start critical", "not signed with"]);
 
         daemon.reload(&config(&format!("{HOST}, {SILENT}")));
-        daemon.until("another host is dead", RUN, |scrape| {
-            scrape.state(SILENT) == Some(State::Dead)
-        });
+        daemon
+            .until("another host is dead", RUN, |scrape| scrape.state(SILENT) == Some(State::Dead));
         for (host, mentions) in [(HOST, 1), (SILENT, 0)] {
             let cause = daemon.json(&format!("targets/web/{host}"))["cause"].to_string();
-            assert_eq!(
-                cause.matches("not signed with").count(),
-                mentions,
-                "{cause}"
-            );
+            assert_eq!(cause.matches("not signed with").count(), mentions, "{cause}");
         }
     }
 }

@@ -27,11 +27,7 @@ const MESH: &str = "mesh: {interval: 200ms}\n";
 fn start<'net>(net: &'net Net, mesh: &str) -> Daemon<'net> {
     let folder = folder();
     write_key(folder.path());
-    Daemon::run_in(
-        folder,
-        &net.monitor,
-        &format!("{FAST}{mesh}{}", Sites::config()),
-    )
+    Daemon::run_in(folder, &net.monitor, &format!("{FAST}{mesh}{}", Sites::config()))
 }
 
 /// Waits until so many agents report, and all pairs of sites are measured.
@@ -60,10 +56,7 @@ fn from_to(from: &str, to: &str) -> String {
 }
 
 fn cut_off(number: usize) -> [String; 2] {
-    [
-        from_to(&rack(number), "10.0.0.0/8"),
-        from_to("10.0.0.0/8", &rack(number)),
-    ]
+    [from_to(&rack(number), "10.0.0.0/8"), from_to("10.0.0.0/8", &rack(number))]
 }
 
 fn opened(daemon: &Daemon<'_>) -> usize {
@@ -79,18 +72,12 @@ fn cut_off_rack_is_one_incident_that_everything_shows() {
     until_measured(&daemon, HOSTS);
     sites.drop_packets(&cut_off(5));
     let incident = until_open(&daemon, &["partition rack=r5<>*"]).remove(0);
-    assert_eq!(
-        (&incident["severity"], &incident["total"]),
-        (&"critical".into(), &4.into())
-    );
+    assert_eq!((&incident["severity"], &incident["total"]), (&"critical".into(), &4.into()));
     assert_eq!(incident["labels"]["site"], "fra");
     assert_eq!(daemon.scrape().targets("up"), HOSTS as u64);
 
     let status = printed(&net.monitor, "status --nagios");
-    assert!(
-        status.contains("CRITICAL") && status.contains("rack=r5<>*"),
-        "{status}"
-    );
+    assert!(status.contains("CRITICAL") && status.contains("rack=r5<>*"), "{status}");
     let racks = printed(&net.monitor, "mesh site=fra");
     let row = racks.lines().find(|line| line.starts_with("r4")).unwrap();
     assert!(row.contains(" %") || row.contains("cut"), "{racks}");
@@ -117,13 +104,7 @@ fn cut_off_rack_is_one_incident_that_everything_shows() {
     assert_eq!(restored["id"], incident["id"]);
     sites.drop_packets(&[]);
     until_open(&daemon, &[]);
-    assert_eq!(
-        json(&daemon, "incidents?since=1h")["incidents"]
-            .as_array()
-            .unwrap()
-            .len(),
-        1
-    );
+    assert_eq!(json(&daemon, "incidents?since=1h")["incidents"].as_array().unwrap().len(), 1);
 }
 
 #[test]
@@ -133,24 +114,14 @@ fn two_faults_are_named_with_their_direction() {
     let sites = Sites::start(&net, |_| "");
     let daemon = start(&net, MESH);
     until_measured(&daemon, HOSTS);
-    let lossy = format!(
-        "{} numgen random mod 100 < 5",
-        from_to("10.0.0.0/8", &rack(5))
-    );
+    let lossy = format!("{} numgen random mod 100 < 5", from_to("10.0.0.0/8", &rack(5)));
     sites.drop_packets(&[from_to(&site("lon"), &site("ams")), lossy]);
-    let open = until_open(
-        &daemon,
-        &["loss rack=r5<>*", "partition site=ams<>site=lon"],
-    );
-    for (incident, direction) in open
-        .iter()
-        .zip(["only into rack=r5", "only from site=lon to site=ams"])
+    let open = until_open(&daemon, &["loss rack=r5<>*", "partition site=ams<>site=lon"]);
+    for (incident, direction) in
+        open.iter().zip(["only into rack=r5", "only from site=lon to site=ams"])
     {
         let summary = || {
-            json(
-                &daemon,
-                &format!("incidents/{}", incident["id"].as_str().unwrap()),
-            )["summary"]
+            json(&daemon, &format!("incidents/{}", incident["id"].as_str().unwrap()))["summary"]
                 .to_string()
         };
         assert!(
@@ -169,13 +140,9 @@ fn dead_rack_is_only_down_and_the_mesh_is_a_witness() {
     let sites = Sites::start(&net, |_| "");
     let daemon = start(&net, MESH);
     until_measured(&daemon, HOSTS);
-    sites.agents[4..8]
-        .iter()
-        .for_each(|agent| agent.signal(Signal::STOP));
+    sites.agents[4..8].iter().for_each(|agent| agent.signal(Signal::STOP));
     until_open(&daemon, &["down rack=r2"]);
-    sites.agents[4..8]
-        .iter()
-        .for_each(|agent| agent.signal(Signal::CONT));
+    sites.agents[4..8].iter().for_each(|agent| agent.signal(Signal::CONT));
     until_open(&daemon, &[]);
     until_measured(&daemon, HOSTS);
     assert_eq!(opened(&daemon), 1, "{}", daemon.log());
@@ -189,15 +156,9 @@ fn dead_rack_is_only_down_and_the_mesh_is_a_witness() {
         assert_ne!(scrape.state("h7-1"), Some(State::Dead), "{}", daemon.log());
         scrape.missed("h7-1") >= Some(12)
     });
-    assert!(
-        json(&daemon, "targets/web/h7-1")
-            .to_string()
-            .contains("cannot reach the host, but h")
-    );
+    assert!(json(&daemon, "targets/web/h7-1").to_string().contains("cannot reach the host, but h"));
     sites.agents[24].signal(Signal::STOP);
-    daemon.until("it is dead", WITHIN, |scrape| {
-        scrape.state("h7-1") == Some(State::Dead)
-    });
+    daemon.until("it is dead", WITHIN, |scrape| scrape.state("h7-1") == Some(State::Dead));
 }
 
 #[test]
@@ -216,17 +177,9 @@ fn nothing_is_sent_without_the_setting_and_hosts_can_refuse() {
             && !daemon.threads().contains(&"mesh".to_owned())
     );
     assert_eq!(daemon.get("/api/v1/mesh").unwrap().status, 404);
-    assert!(
-        sites
-            .agents
-            .iter()
-            .all(|agent| !agent.stderr().contains("mesh"))
-    );
+    assert!(sites.agents.iter().all(|agent| !agent.stderr().contains("mesh")));
 
-    daemon.reload(&format!(
-        "{FAST}mesh: {{interval: 100ms, peers: 6}}\n{}",
-        Sites::config()
-    ));
+    daemon.reload(&format!("{FAST}mesh: {{interval: 100ms, peers: 6}}\n{}", Sites::config()));
     daemon.until("one refuses", WITHIN, |scrape| {
         ["reporting", "refusing"]
             .map(|state| scrape.count("heartprobe_mesh_agents", &[("state", state)]))
@@ -251,11 +204,8 @@ fn nothing_is_sent_without_the_setting_and_hosts_can_refuse() {
     assert!(!sites.agents[0].stderr().contains("joined"));
 
     daemon.reload(&format!("{FAST}{}", Sites::config()));
-    let have_left = || {
-        sites.agents[1..]
-            .iter()
-            .all(|agent| agent.stderr().contains("left the mesh"))
-    };
+    let have_left =
+        || sites.agents[1..].iter().all(|agent| agent.stderr().contains("left the mesh"));
     assert!(poll(WITHIN, || have_left().then_some(())).is_some());
     assert_eq!(opened(&daemon), 0, "{}", daemon.log());
 }
@@ -266,9 +216,7 @@ fn cluster_has_one_incident_and_survives_its_leader() {
     let cluster = Cluster::new(3);
     let sites = Sites::start(&cluster.net, |_| "");
     let monitors = (0..3).map(|number| {
-        cluster
-            .namespace(number)
-            .ip(&format!("route replace 10.0.0.0/8 via 198.18.{number}.2"));
+        cluster.namespace(number).ip(&format!("route replace 10.0.0.0/8 via 198.18.{number}.2"));
         let folder = folder_with_key('1');
         write_key(folder.path());
         // Each monitor probes only a shard, and still judges the whole mesh.
@@ -296,9 +244,7 @@ fn cluster_has_one_incident_and_survives_its_leader() {
     };
     agree(&monitors, "partition rack=r5<>*");
 
-    let leader = monitors
-        .iter()
-        .position(|monitor| json(monitor, "cluster")["leads"] == true);
+    let leader = monitors.iter().position(|monitor| json(monitor, "cluster")["leads"] == true);
     drop(monitors.remove(leader.unwrap()));
     sites.drop_packets(&cut_off(9));
     agree(&monitors, "partition rack=r9<>*");
@@ -341,23 +287,12 @@ fn check_config_counts_the_hosts_of_the_mesh() {
     let folder = folder();
     write_key(folder.path());
     let file = folder.path().join("heartprobe.yml");
-    for (hosts, said) in [
-        ("site=fra", "mesh: 12 of 36 targets"),
-        ("stie=fra", "warning: the mesh has no hosts"),
-    ] {
-        std::fs::write(
-            &file,
-            format!("mesh: {{hosts: '{hosts}'}}\n{}", Sites::config()),
-        )
-        .unwrap();
-        let output = heartprobe()
-            .args(["check-config", "--config.file"])
-            .arg(&file)
-            .output()
-            .unwrap();
-        assert!(
-            String::from_utf8_lossy(&output.stdout).contains(said),
-            "{output:?}"
-        );
+    for (hosts, said) in
+        [("site=fra", "mesh: 12 of 36 targets"), ("stie=fra", "warning: the mesh has no hosts")]
+    {
+        std::fs::write(&file, format!("mesh: {{hosts: '{hosts}'}}\n{}", Sites::config())).unwrap();
+        let output =
+            heartprobe().args(["check-config", "--config.file"]).arg(&file).output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stdout).contains(said), "{output:?}");
     }
 }

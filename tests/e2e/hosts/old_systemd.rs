@@ -18,27 +18,17 @@ const DENIED: &str = "clone3,close_range,epoll_pwait2,faccessat2,openat2,pidfd_o
 /// Returns the command of a unit, with the folder `etc` in place of `/etc/heartprobe`.
 fn command_of(unit: &str, etc: &str, flags: &str) -> Command {
     let text = fs::read_to_string(repository(&format!("deploy/{unit}.service"))).unwrap();
-    let value = |name: &str| {
-        text.lines()
-            .find_map(|line| line.strip_prefix(name))
-            .unwrap()
-    };
+    let value = |name: &str| text.lines().find_map(|line| line.strip_prefix(name)).unwrap();
     let line = value("ExecStart=")
         .replace("$$", "$")
         .replace("/etc/heartprobe", etc)
-        .replace(
-            "/usr/bin/heartprobe",
-            heartprobe().get_program().to_str().unwrap(),
-        );
+        .replace("/usr/bin/heartprobe", heartprobe().get_program().to_str().unwrap());
     let errno = value("SystemCallErrorNumber=");
     // With -D, the program is the test's own child, and ends with the test.
     let mut strace = Command::new("strace");
     strace
         .args(["-Df", "--seccomp-bpf", "--output=/dev/null"])
-        .args([
-            format!("--trace={DENIED}"),
-            format!("--inject={DENIED}:error={errno}"),
-        ])
+        .args([format!("--trace={DENIED}"), format!("--inject={DENIED}:error={errno}")])
         .args(["sh", "-c", &format!("exec {line} {flags}")])
         .env_remove("CREDENTIALS_DIRECTORY");
     strace

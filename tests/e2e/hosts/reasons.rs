@@ -46,11 +46,7 @@ const HOSTS: [(&str, &str, &str); 5] = [
         "check: {http: 'http://127.0.0.1:8003/'}, timeout: 1s, report: at-once",
         "timed out after 1 s",
     ),
-    (
-        "web-4",
-        "check: {command: [/dev/null]}, report: at-once",
-        "cannot check: permission denied",
-    ),
+    ("web-4", "check: {command: [/dev/null]}, report: at-once", "cannot check: permission denied"),
     (
         "db-1",
         "check: {command: [sh, pg_isready]}, timeout: 5s, \
@@ -68,9 +64,7 @@ fn agent(files: &Path, tap: SocketAddr, (host, settings, _): (&str, &str, &str))
     );
     fs::write(files.join(host), config).unwrap();
     let mut agent = heartprobe();
-    agent
-        .args(["agent", "--config.file", host])
-        .current_dir(files);
+    agent.args(["agent", "--config.file", host]).current_dir(files);
     agent
 }
 
@@ -143,14 +137,12 @@ fn every_monitor_says_why_a_check_fails() {
         let events = || monitor.json("events?target=db-1")["events"].take();
         let has_fields =
             |event: &Value| event["to"] == "zombie" && event["facts"]["checks"] == fields;
-        let is_recorded = eventually(WITHIN, || {
-            events().as_array().unwrap().iter().any(has_fields)
-        });
+        let is_recorded =
+            eventually(WITHIN, || events().as_array().unwrap().iter().any(has_fields));
         assert!(is_recorded, "{}", events());
         let metrics = monitor.metrics();
-        let mut labels = metrics
-            .lines()
-            .filter(|line| line.starts_with("heartprobe_incident_affected"));
+        let mut labels =
+            metrics.lines().filter(|line| line.starts_with("heartprobe_incident_affected"));
         assert!(labels.all(|line| !line.contains("exited")), "{metrics}");
     }
     for (command, line) in [
@@ -161,25 +153,16 @@ fn every_monitor_says_why_a_check_fails() {
         ("report", "app: sh exited with 2"),
         ("report --csv", ",app: sh exited with 2"),
     ] {
-        let output = cluster
-            .namespace(1)
-            .enter(|| heartprobe().args(command.split(' ')).output());
+        let output = cluster.namespace(1).enter(|| heartprobe().args(command.split(' ')).output());
         let output = String::from_utf8(output.unwrap().stdout).unwrap();
         assert!(output.contains(line), "{output}");
     }
 
     // Without `output: on`, the line stays on its host.
-    assert!(
-        agents[4].stderr().contains(CLIENTS),
-        "{}",
-        agents[4].stderr()
-    );
+    assert!(agents[4].stderr().contains(CLIENTS), "{}", agents[4].stderr());
     let trial = fleet.enter(|| agent(files, tap.at(), HOSTS[4]).arg("--check").output());
     let trial = String::from_utf8(trial.unwrap().stdout).unwrap();
-    assert!(
-        trial.contains(&format!("exited with 2; output: {CLIENTS}")),
-        "{trial}"
-    );
+    assert!(trial.contains(&format!("exited with 2; output: {CLIENTS}")), "{trial}");
 
     fs::remove_file(files.join("broken")).unwrap();
     until_all(&monitors, "db-1", is_up);
@@ -247,20 +230,10 @@ fn output_without_spaces_fits_into_the_web_ui() {
     let (net, files) = (Net::new(), folder());
     let (daemon, _agent, _) = fail_with_output(&net, files.path());
     let incidents = daemon.json("incidents");
-    let incident = format!(
-        "incidents/{}",
-        incidents["incidents"][0]["id"].as_str().unwrap()
-    );
+    let incident = format!("incidents/{}", incidents["incidents"][0]["id"].as_str().unwrap());
     let browser = Browser::start(&net.monitor);
     browser.emulate(1280, "light");
-    for path in [
-        "",
-        "services",
-        "report",
-        "incidents",
-        &incident,
-        "targets/db/db-1",
-    ] {
+    for path in ["", "services", "report", "incidents", &incident, "targets/db/db-1"] {
         browser.open(&format!("http://{}/{path}", Daemon::web()));
         browser.until("document.body.innerText.includes('WWWW')");
         let excess = "const { scrollWidth, clientWidth } = document.documentElement; return scrollWidth - clientWidth";

@@ -54,12 +54,7 @@ fn failed_service_is_restarted_within_its_limit() {
     daemon.until_logged("work: up -> critical: a restart was announced");
     until_up(&daemon, &["agent", "work"], &agent);
     daemon.holds(HOST, State::Up, 4);
-    assert_eq!(
-        (restarts(files.path()), deaths(&daemon)),
-        (1, before),
-        "{}",
-        daemon.log()
-    );
+    assert_eq!((restarts(files.path()), deaths(&daemon)), (1, before), "{}", daemon.log());
 
     fs::remove_file(&works).expect("it was made again");
     agent.until_logged("work was restarted 1 times within an hour");
@@ -170,16 +165,10 @@ fn stopped_agent_announces_its_restart() {
     until_up(&daemon, &["agent", "work"], &agent);
     agent.process.signal(Signal::TERM);
     let stopped = Instant::now();
-    daemon.until(
-        "it is dead",
-        Duration::from_secs(3) + SESSION + SLACK,
-        |scrape| scrape.state(HOST) == Some(State::Dead),
-    );
-    assert!(
-        stopped.elapsed() >= Duration::from_secs(3),
-        "{}",
-        daemon.log()
-    );
+    daemon.until("it is dead", Duration::from_secs(3) + SESSION + SLACK, |scrape| {
+        scrape.state(HOST) == Some(State::Dead)
+    });
+    assert!(stopped.elapsed() >= Duration::from_secs(3), "{}", daemon.log());
 }
 
 #[test]
@@ -196,9 +185,7 @@ fn pings_that_an_announced_restart_misses_are_no_loss() {
     for (signal, is_loss) in [(Signal::TERM, false), (Signal::KILL, true)] {
         agent.process.signal(signal);
         agent.process.exit(RUN);
-        daemon.until("it has missed 20 pings", RUN, |scrape| {
-            scrape.missed(HOST) >= Some(20)
-        });
+        daemon.until("it has missed 20 pings", RUN, |scrape| scrape.missed(HOST) >= Some(20));
         agent = agent.restart(&net, "");
         until_up(&daemon, &["agent"], &agent);
         let target = daemon.json(&format!("targets/test/{HOST}"));
@@ -223,9 +210,7 @@ fn host_that_replies_without_its_agent_shows_its_loss_during_a_restart() {
     daemon.holds(address, State::Up, 15);
 
     host.now(silent());
-    daemon.until("it has missed 20 pings", RUN, |scrape| {
-        scrape.missed(address) >= Some(20)
-    });
+    daemon.until("it has missed 20 pings", RUN, |scrape| scrape.missed(address) >= Some(20));
     host.now(answer());
     daemon.until_state(address, State::Up);
     let target = daemon.json(&format!("targets/test/{address}"));
@@ -244,17 +229,7 @@ fn script_announces_the_restart_of_a_checked_service() {
     let before = deaths(&daemon);
 
     let mut command = heartprobe();
-    command.args([
-        "beat",
-        "--to",
-        MONITOR,
-        "--host",
-        HOST,
-        "--service",
-        "work",
-        "--bye",
-        "1m",
-    ]);
+    command.args(["beat", "--to", MONITOR, "--host", HOST, "--service", "work", "--bye", "1m"]);
     let mut bye = Process::start(&net.fleet, &mut command);
     assert_eq!(bye.exit(RUN).code(), Some(0), "{}", bye.stderr());
     daemon.holds(HOST, State::Up, 2);
@@ -283,9 +258,7 @@ fn another_host_can_announce_a_restart_unless_heartbeats_are_restricted() {
             fleet(&[address])
         );
         let (host, daemon) = Host::watched(&net, address, &config);
-        let agent = Service::of(address, "agent")
-            .from(address)
-            .start(&net.fleet);
+        let agent = Service::of(address, "agent").from(address).start(&net.fleet);
         daemon.until_service(address, "agent", State::Up, RUN);
 
         // This command sends from the address of another host.
@@ -294,9 +267,8 @@ fn another_host_can_announce_a_restart_unless_heartbeats_are_restricted() {
         daemon.holds(address, State::Up, 2);
         agent.stop();
         host.now(silent());
-        let scrape = daemon.until("it is long silent", RUN, |scrape| {
-            scrape.missed(address) >= Some(8)
-        });
+        let scrape =
+            daemon.until("it is long silent", RUN, |scrape| scrape.missed(address) >= Some(8));
         assert_eq!(scrape.state(address), Some(state), "{}", daemon.log());
     }
 }

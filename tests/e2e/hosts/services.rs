@@ -48,9 +48,7 @@ fn push_only(targets: &str, services: &str) -> String {
 /// Waits for a verdict that a session's end brings, since the last beat; it must not come before that.
 fn until_session_ends(daemon: &Daemon<'_>, target: &str, state: State, last: Instant) -> Scrape {
     let what = format!("{target} is {state:?} at the session's end");
-    let scrape = daemon.until(&what, SESSION + SLACK, |scrape| {
-        scrape.state(target) == Some(state)
-    });
+    let scrape = daemon.until(&what, SESSION + SLACK, |scrape| scrape.state(target) == Some(state));
     let took = last.elapsed();
     eprintln!("{what}: {took:?} after the last beat");
     assert!(took >= SESSION, "too soon: {took:?}\n{}", daemon.log());
@@ -64,9 +62,8 @@ fn until_up(daemon: &Daemon<'_>, target: &str, service: &str) -> Scrape {
 
 /// Lets so much time pass, in which the target's state must not change. Where it is pinged, [`Daemon::holds`] tells more.
 fn holds_for(daemon: &Daemon<'_>, target: &str, state: State, time: Duration) {
-    let changed = poll(time, || {
-        Some(daemon.scrape().state(target)).filter(|&now| now != Some(state))
-    });
+    let changed =
+        poll(time, || Some(daemon.scrape().state(target)).filter(|&now| now != Some(state)));
     assert_eq!(changed, None, "{target}\n{}", daemon.log());
 }
 
@@ -103,10 +100,7 @@ fn dead_service_makes_its_host_a_zombie_until_it_recovers() {
         let path = format!("/api/v1/targets/test/{HOST}");
         let found = daemon.get(&path).unwrap().body;
         let why = r#""cause":"the host is reachable, but web sends no heartbeats""#;
-        assert!(
-            found.contains(r#""state":"zombie""#) && found.contains(why),
-            "{found}"
-        );
+        assert!(found.contains(r#""state":"zombie""#) && found.contains(why), "{found}");
         daemon.holds(HOST, State::Zombie, 3);
 
         service.resume();
@@ -204,9 +198,8 @@ fn isolated_host_is_dead_and_no_zombie() {
     until_up(&daemon, HOST, "web");
     host.now(silent());
     service.stop();
-    daemon.until("it is dead", SESSION + after(4), |scrape| {
-        scrape.state(HOST) == Some(State::Dead)
-    });
+    daemon
+        .until("it is dead", SESSION + after(4), |scrape| scrape.state(HOST) == Some(State::Dead));
     let scrape = daemon.holds(HOST, State::Dead, 4);
     assert_eq!(scrape.changes_to("zombie"), 0, "{}", daemon.log());
     assert_eq!(scrape.service_state(HOST, "web"), Some(State::Dead));
@@ -344,11 +337,7 @@ fn unpinged_targets_are_judged_by_their_beats() {
     assert_eq!(scrape.pings("web-1").unwrap_or_default(), 0);
     assert_eq!(scrape.sum("heartprobe_send_errors_total", &[]), 0);
     assert_eq!(scrape.beats("stranger"), 0);
-    assert!(
-        daemon.lines_with("DNS").is_empty(),
-        "their names are not looked up\n{}",
-        daemon.log()
-    );
+    assert!(daemon.lines_with("DNS").is_empty(), "their names are not looked up\n{}", daemon.log());
 }
 
 #[test]
@@ -359,9 +348,7 @@ fn beats_report_load_and_boots_of_unpinged_hosts() {
         push_only("web-1", "nginx").replace("pings: off", "pings: off\n  overload_cpu: 90%");
     let daemon = Daemon::run(&net.monitor, &config);
     let told = |cpu: u32, boot| {
-        Service::of("web-1", "nginx")
-            .from(HOST)
-            .tells(cpu * 0x1_0000 + 5_000, boot)
+        Service::of("web-1", "nginx").from(HOST).tells(cpu * 0x1_0000 + 5_000, boot)
     };
     let calm = told(9_000, 1).start(&net.fleet);
     daemon.until_state("web-1", State::Up);
@@ -369,14 +356,8 @@ fn beats_report_load_and_boots_of_unpinged_hosts() {
     let _busy = told(9_100, 2).start(&net.fleet);
     let scrape = daemon.until_state("web-1", State::Overloaded);
     let host = [("target", "web-1")];
-    assert_eq!(
-        scrape.metric("heartprobe_target_cpu_load_ratio", &host),
-        Some(0.91)
-    );
-    assert_eq!(
-        scrape.count("heartprobe_target_boots_total", &host),
-        Some(1)
-    );
+    assert_eq!(scrape.metric("heartprobe_target_cpu_load_ratio", &host), Some(0.91));
+    assert_eq!(scrape.count("heartprobe_target_boots_total", &host), Some(1));
     assert_eq!(scrape.service("restarts_total", "web-1", "nginx"), Some(1));
 }
 
@@ -395,9 +376,7 @@ fn unnamed_host_is_found_by_its_address() {
     let net = Net::new();
     let _host = Host::start(&net.fleet, HOST);
     let daemon = Daemon::run(&net.monitor, &watched(&[HOST, "198.19.0.2"]));
-    let _service = Service::of("web-1.example.org", "web")
-        .from(HOST)
-        .start(&net.fleet);
+    let _service = Service::of("web-1.example.org", "web").from(HOST).start(&net.fleet);
     let scrape = until_up(&daemon, HOST, "web");
     assert_eq!(scrape.beats("stranger"), 0);
     let other = scrape.service("beats_total", "198.19.0.2", "web");
@@ -413,9 +392,7 @@ fn unknown_services_are_adopted_up_to_the_limit() {
     let daemon = Daemon::run(&net.monitor, &format!("{auto}{}", fleet(&[HOST])));
     let wrong = Key::from_bytes(*b"not the fleet's!");
     let _forger = Service::of(HOST, "forged").key(wrong).start(&net.fleet);
-    daemon.until("forged beats", after(4), |scrape| {
-        scrape.beats("forged") >= 3
-    });
+    daemon.until("forged beats", after(4), |scrape| scrape.beats("forged") >= 3);
     let services = ["one", "two", "three"].map(|name| {
         let service = Service::of(HOST, name).with_acks().asks_for(SESSION);
         let service = service.start(&net.fleet);
@@ -441,10 +418,7 @@ fn reload_keeps_remaining_services_and_their_counters() {
     require_root!();
     let net = Net::new();
     let _host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(
-        &net.monitor,
-        &watched(&[HOST]).replace("[web]", "[web, cron]"),
-    );
+    let daemon = Daemon::run(&net.monitor, &watched(&[HOST]).replace("[web]", "[web, cron]"));
     let start = |name| Service::of(HOST, name).start(&net.fleet);
     let (web, cron) = (start("web"), start("cron"));
     for name in ["web", "cron"] {
@@ -456,9 +430,7 @@ fn reload_keeps_remaining_services_and_their_counters() {
 
     // Another target, another service; both that were there stay as they are.
     daemon.reload(&watched(&["198.19.0.7", HOST]).replace("[web]", "[new, cron, web]"));
-    daemon.until("the new service", after(4), |scrape| {
-        scrape.service_state(HOST, "new").is_some()
-    });
+    daemon.until("the new service", after(4), |scrape| scrape.service_state(HOST, "new").is_some());
     let scrape = daemon.scrape();
     assert_eq!(scrape.service_state(HOST, "cron"), Some(State::Dead));
     assert_eq!(scrape.service_state(HOST, "web"), Some(State::Up));
@@ -472,9 +444,7 @@ fn reload_keeps_remaining_services_and_their_counters() {
     assert_eq!(scrape.service_state(HOST, "cron"), None);
     let strangers = scrape.beats("stranger");
     cron.resume();
-    daemon.until("strangers", after(4), |scrape| {
-        scrape.beats("stranger") >= strangers + 3
-    });
+    daemon.until("strangers", after(4), |scrape| scrape.beats("stranger") >= strangers + 3);
     web.stop();
     let scrape = daemon.until_state(HOST, State::Zombie);
     assert_eq!(beats(&scrape, "web"), Some(web.count()));
@@ -533,9 +503,7 @@ fn stalled_monitor_reports_no_service_dead() {
             daemon.signal(Signal::STOP);
             let beats = service.count();
             // The stall itself, of more than a session.
-            poll(SESSION * 2, || {
-                (service.count() >= beats + 15).then_some(())
-            });
+            poll(SESSION * 2, || (service.count() >= beats + 15).then_some(()));
             daemon.signal(Signal::CONT);
             let scrape = daemon.holds(HOST, State::Up, 2);
             assert_eq!(scrape.changes(), before.changes(), "{}", daemon.log());
@@ -552,10 +520,7 @@ fn stalled_monitor_reports_no_service_dead() {
 fn previous_key_is_accepted() {
     require_root!();
     let net = Net::new();
-    let (new, old) = (
-        "000102030405060708090a0b0c0d0e0f",
-        "f0e0d0c0b0a090807060504030201000",
-    );
+    let (new, old) = ("000102030405060708090a0b0c0d0e0f", "f0e0d0c0b0a090807060504030201000");
     let hosts = [HOST, "198.19.0.2"];
     let folder = folder();
     let mut services = Vec::new();

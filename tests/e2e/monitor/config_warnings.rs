@@ -14,11 +14,7 @@ fn check(keys: &str) -> String {
     let file = folder.path().join("heartprobe.yml");
     let groups = "groups: [{name: a, labels: {team: a}, targets: [127.0.0.1]}, {name: b, targets: [127.0.1.0/29]}]";
     fs::write(&file, format!("{groups}\n{keys}")).unwrap();
-    let output = heartprobe()
-        .args(["check-config", "--config.file"])
-        .arg(file)
-        .output()
-        .unwrap();
+    let output = heartprobe().args(["check-config", "--config.file"]).arg(file).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
 }
@@ -27,20 +23,14 @@ fn check(keys: &str) -> String {
 fn owner_label_that_no_target_has() {
     for (label, warns) in [("taem", true), ("team", false)] {
         let said = check(&format!("incidents: {{owner_label: {label}}}"));
-        assert_eq!(
-            said.contains("warning: incidents.owner_label"),
-            warns,
-            "{said}"
-        );
+        assert_eq!(said.contains("warning: incidents.owner_label"), warns, "{said}");
     }
 }
 
 #[test]
 fn unexpanded_variable() {
     let webhook = "{url: 'http://127.0.0.1:9/', format: pagerduty, routing_key: '${PD_KEY}'}";
-    let said = check(&format!(
-        "actions: [{{name: a, trigger: incidents, webhook: {webhook}}}]"
-    ));
+    let said = check(&format!("actions: [{{name: a, trigger: incidents, webhook: {webhook}}}]"));
     let warning = "actions[0].webhook.routing_key: environment variables are not expanded";
     assert!(said.contains(warning) && !said.contains("PD_KEY"), "{said}");
 }
@@ -83,14 +73,8 @@ fn service_that_two_discovered_groups_declare() {
     let warning = "group web gets no verdict of the service app on the hosts that group all lists";
     daemon.logged_once(warning);
     let warns = |arguments: &[&str]| {
-        let output = net
-            .monitor
-            .enter(|| heartprobe().args(arguments).output())
-            .unwrap();
-        assert!(
-            arguments == ["status"] || output.status.success(),
-            "{output:?}"
-        );
+        let output = net.monitor.enter(|| heartprobe().args(arguments).output()).unwrap();
+        assert!(arguments == ["status"] || output.status.success(), "{output:?}");
         String::from_utf8_lossy(&output.stdout).contains(warning)
     };
     let check = ["check-config", "--config.file", file.to_str().unwrap()];

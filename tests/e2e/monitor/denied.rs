@@ -100,10 +100,7 @@ fn monitor_without_new_threads_continues_and_recovers() {
     daemon.until_logged("configuration reloaded");
     assert!(daemon.lines_with("panicked").is_empty(), "{}", daemon.log());
     daemon.signal(Signal::TERM);
-    poll(after(20), || {
-        daemon.get("/-/healthy").is_err().then_some(())
-    })
-    .expect("it ends");
+    poll(after(20), || daemon.get("/-/healthy").is_err().then_some(())).expect("it ends");
 }
 
 #[test]
@@ -111,10 +108,7 @@ fn sockets_do_everything_without_bpf() {
     require_root!("strace");
     let net = Net::new();
     let _host = Host::start(&net.fleet, HOST);
-    for (error, said) in [
-        ("EPERM", "eBPF needs root"),
-        ("ENOSYS", "a seccomp profile denies it"),
-    ] {
+    for (error, said) in [("EPERM", "eBPF needs root"), ("ENOSYS", "a seccomp profile denies it")] {
         let mut program = strace("bpf", &format!("inject=bpf:error={error}"));
         program.arg("-D").arg(heartprobe().get_program());
         let daemon = Daemon::run_by(program, &net.monitor, &fleet(&[HOST]));
@@ -314,22 +308,16 @@ fn start(net: &Net, command: &str, mut strace: Command, folder: &Path) -> Proces
     fs::write(&file, config).unwrap();
     let program = heartprobe();
     // The program keeps the id of the process that is started.
-    strace
-        .arg("-D")
-        .arg(program.get_program())
-        .current_dir(folder);
+    strace.arg("-D").arg(program.get_program()).current_dir(folder);
     if command == "run" {
         strace.args(["run", "--storage.path", "."]);
     } else {
         strace.arg(command);
     }
     match command {
-        "run" | "agent" => strace.args([
-            "--web.listen-address",
-            "127.0.0.1:0",
-            "--config.file",
-            "config.yml",
-        ]),
+        "run" | "agent" => {
+            strace.args(["--web.listen-address", "127.0.0.1:0", "--config.file", "config.yml"])
+        }
         "reflect" => strace.args(["--listen", &format!("127.0.0.1:{port}")]),
         _ => strace.args([
             "--to",
@@ -342,8 +330,5 @@ fn start(net: &Net, command: &str, mut strace: Command, folder: &Path) -> Proces
             "beat.prom",
         ]),
     };
-    Process::start(
-        &net.monitor,
-        strace.env("NO_COLOR", "1").env_remove("RUST_LOG"),
-    )
+    Process::start(&net.monitor, strace.env("NO_COLOR", "1").env_remove("RUST_LOG"))
 }

@@ -51,10 +51,7 @@ fn invalid_entry_is_reported_and_the_others_are_probed() {
     let listed = report(&daemon, url);
     assert_eq!(listed["skipped_entries"], 1);
     let reason = listed["skipped_reasons"][0].as_str().unwrap();
-    assert!(
-        reason.contains("[0].targets[1]: invalid host name"),
-        "{reason}"
-    );
+    assert!(reason.contains("[0].targets[1]: invalid host name"), "{reason}");
     let until_metrics = |expected: [u64; 2]| {
         daemon.until("the metrics of the list", NOTICED, |scrape| {
             let metric = |name| scrape.sum(&format!("heartprobe_file_sd_{name}"), &[]);
@@ -116,9 +113,7 @@ fn start_dns(namespace: &Namespace, hosts: usize) -> Process {
     for (number, host) in (1..).zip(&HOSTS[..hosts]) {
         let name = format!("web-{number}.example.org");
         dnsmasq
-            .arg(format!(
-                "--srv-host=_heartprobe._udp.example.org,{name},4862"
-            ))
+            .arg(format!("--srv-host=_heartprobe._udp.example.org,{name},4862"))
             .arg(format!("--host-record={name},{host}"))
             .arg(format!("--host-record=web.example.org,{host}"));
     }

@@ -57,10 +57,7 @@ impl Files {
     /// Lists these hosts in a file, which is replaced at once.
     fn list(&self, file: &str, hosts: &[&str]) {
         let quoted: Vec<_> = hosts.iter().map(|host| format!("\"{host}\"")).collect();
-        self.write(
-            "new",
-            &format!("[{{\"targets\": [{}]}}]", quoted.join(", ")),
-        );
+        self.write("new", &format!("[{{\"targets\": [{}]}}]", quoted.join(", ")));
         fs::rename(self.0.join("new"), self.0.join(file)).unwrap();
     }
 }
@@ -84,10 +81,7 @@ fn changes_of_a_target_file_are_followed() {
     let (folder, files) = Files::new();
     files.write(
         "t/a.yml",
-        &format!(
-            "- targets: [{}]\n  labels: {{rack: r7, __meta_id: 3}}",
-            HOSTS[0]
-        ),
+        &format!("- targets: [{}]\n  labels: {{rack: r7, __meta_id: 3}}", HOSTS[0]),
     );
     let daemon = Daemon::run_in(folder, &net.monitor, &config(&[]));
     let scrape = until_only(&daemon, "the file of the start", &HOSTS[..1]);
@@ -97,10 +91,7 @@ fn changes_of_a_target_file_are_followed() {
 
     files.list("t/b.yml", &HOSTS[1..2]);
     let before = until_only(&daemon, "a second file", &HOSTS[..2]);
-    assert!(
-        before.pongs(HOSTS[0]) >= scrape.pongs(HOSTS[0]),
-        "the first goes on"
-    );
+    assert!(before.pongs(HOSTS[0]) >= scrape.pongs(HOSTS[0]), "the first goes on");
 
     files.write("t/a.yml", "- targets: [198.19.0.1\n");
     daemon.until_logged("targets stay as they were");
@@ -111,12 +102,7 @@ fn changes_of_a_target_file_are_followed() {
         scrape.count("heartprobe_file_sd_last_read_successful", &labels)
     };
     assert_eq!(read_well(&daemon.scrape()), Some(0));
-    assert!(
-        daemon
-            .scrape()
-            .sum("heartprobe_file_sd_read_errors_total", &[])
-            > 0
-    );
+    assert!(daemon.scrape().sum("heartprobe_file_sd_read_errors_total", &[]) > 0);
 
     files.list("t/a.yml", &HOSTS[2..]);
     let scrape = until_only(&daemon, "it is mended", &HOSTS[1..]);
@@ -146,9 +132,8 @@ fn hosts_with_one_name_are_all_probed() {
     files.list("t/b.yml", &HOSTS[1..2]);
     let daemon = Daemon::run_in(folder, &net.monitor, &text);
     let until_up = |host: &str| {
-        daemon.until(host, NOTICED, |scrape| {
-            scrape.state(&format!("db@{host}")) == Some(State::Up)
-        });
+        daemon
+            .until(host, NOTICED, |scrape| scrape.state(&format!("db@{host}")) == Some(State::Up));
     };
     HOSTS[..2].iter().copied().for_each(until_up);
     let is_probed = |scrape: &Scrape, file: &str| {
@@ -164,9 +149,7 @@ fn hosts_with_one_name_are_all_probed() {
 
     // One host that is listed twice has no namesake.
     files.list("t/a.yml", &HOSTS[1..2]);
-    daemon.until("the name is plain", NOTICED, |scrape| {
-        scrape.state("db") == Some(State::Up)
-    });
+    daemon.until("the name is plain", NOTICED, |scrape| scrape.state("db") == Some(State::Up));
 }
 
 #[test]
@@ -193,9 +176,8 @@ fn rapidly_changing_files_delay_nothing() {
     let before = daemon.until_state(HOSTS[0], State::Up);
     // As fast as a test may write: some hundred a second, none like the one before.
     for round in 0..2000 {
-        let hosts: Vec<_> = (0..20)
-            .map(|host| format!("198.18.{}.{host}", 64 + round % 60))
-            .collect();
+        let hosts: Vec<_> =
+            (0..20).map(|host| format!("198.18.{}.{host}", 64 + round % 60)).collect();
         let hosts: Vec<&str> = hosts.iter().map(String::as_str).collect();
         files.list(&format!("t/{}.yml", round % 7), &hosts);
         std::thread::sleep(Duration::from_millis(5));
@@ -210,18 +192,10 @@ fn rapidly_changing_files_delay_nothing() {
             && [targets("test"), targets("found")] == [1, 1]
     });
     let deaths = [("group", "test"), ("state", "dead")];
-    assert_eq!(
-        scrape.count("heartprobe_state_changes_total", &deaths),
-        Some(0)
-    );
+    assert_eq!(scrape.count("heartprobe_state_changes_total", &deaths), Some(0));
     assert_eq!(scrape.missed(HOSTS[0]), Some(0));
     assert!(scrape.pings(HOSTS[0]) > before.pings(HOSTS[0]));
-    assert_eq!(
-        daemon.lines_with("level=ERROR").len(),
-        0,
-        "{}",
-        daemon.log()
-    );
+    assert_eq!(daemon.lines_with("level=ERROR").len(), 0, "{}", daemon.log());
 }
 
 /// A file on a dead disk, DNS that is silent, a configuration that never comes: each alone, and all at once.
@@ -254,11 +228,7 @@ fn hanging_source_delays_nothing_else() {
     mkfifoat(CWD, &configuration, Mode::RUSR | Mode::WUSR).unwrap();
     daemon.signal(Signal::HUP);
     files.list("other/a.json", &[]);
-    until_only(
-        &daemon,
-        "with a configuration that does not come",
-        &HOSTS[..2],
-    );
+    until_only(&daemon, "with a configuration that does not come", &HOSTS[..2]);
     daemon.holds(HOSTS[0], State::Up, 4);
 
     // The blocked reader continues.
@@ -278,25 +248,15 @@ fn check_config_reports_file_errors_and_counts_targets() {
     let check = || {
         let mut command = heartprobe();
         command.args(["check-config", "--no-dns", "--config.file"]);
-        let output = command
-            .arg(folder.path().join("heartprobe.yml"))
-            .output()
-            .unwrap();
+        let output = command.arg(folder.path().join("heartprobe.yml")).output().unwrap();
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        (
-            output.status.code(),
-            text(&output.stdout),
-            text(&output.stderr),
-        )
+        (output.status.code(), text(&output.stdout), text(&output.stderr))
     };
     files.write("t/a.yml", "- targets: [198.18.0.0/24]\n");
     let (code, report, _) = check();
     assert_eq!(code, Some(0));
     assert!(report.contains("\n255 targets\n"), "{report}");
-    assert!(
-        report.contains("other/a.json"),
-        "it is not there yet: {report}"
-    );
+    assert!(report.contains("other/a.json"), "it is not there yet: {report}");
 
     assert!(!report.contains("parent"), "{report}");
 
@@ -317,10 +277,7 @@ fn check_config_reports_file_errors_and_counts_targets() {
     let (code, report, errors) = check();
     assert_eq!(code, Some(2));
     assert!(report.contains("256 targets"), "{report}");
-    assert!(
-        errors.contains("t/b.yml:1:25: [0].targets[1]: "),
-        "{errors}"
-    );
+    assert!(errors.contains("t/b.yml:1:25: [0].targets[1]: "), "{errors}");
 
     files.write("t/b.yml", "- targets:\n  - 198.18.1.300\n");
     let (code, _, errors) = check();

@@ -66,14 +66,8 @@ fn works(mut command: Command, log: OwnedFd, loses: bool) {
 fn monitor_and_agent_survive_any_failure_of_their_log() {
     let folder = tempfile::tempdir().unwrap();
     let configurations = [
-        (
-            "run",
-            "xdp: off\ngroups: [{name: a, targets: [127.0.0.1]}]\n",
-        ),
-        (
-            "agent",
-            "host: a\nreflect: off\nsocket: off\nmonitors: ['127.0.0.1:9']\n",
-        ),
+        ("run", "xdp: off\ngroups: [{name: a, targets: [127.0.0.1]}]\n"),
+        ("agent", "host: a\nreflect: off\nsocket: off\nmonitors: ['127.0.0.1:9']\n"),
     ];
     for (daemon, configuration) in configurations {
         let file = folder.path().join(daemon);
@@ -107,15 +101,7 @@ fn reflector_and_beat_survive_any_failure_of_their_log() {
         let to = free_port().to_string();
         let mut beat = heartprobe();
         beat.args(["beat", "--service", "a", "--to", &to]);
-        beat.args([
-            "--interval",
-            "20ms",
-            "--count",
-            "5",
-            "--ack",
-            "--ack-timeout",
-            "1ms",
-        ]);
+        beat.args(["--interval", "20ms", "--count", "5", "--ack", "--ack-timeout", "1ms"]);
         let mut beat = Process::start_with_log(&mut beat, log());
         assert_eq!(beat.exit(SLACK).code(), Some(1), "no ack came");
 
@@ -125,9 +111,7 @@ fn reflector_and_beat_survive_any_failure_of_their_log() {
         // Once it catches the signal, which the kernel tells, it is past its first lines.
         let caught = || {
             let status = fs::read_to_string(format!("/proc/{}/status", reflect.id())).ok()?;
-            let caught = status
-                .lines()
-                .find_map(|line| line.strip_prefix("SigCgt:"))?;
+            let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"))?;
             let caught = u64::from_str_radix(caught.trim(), 16).ok()?;
             (caught & 1 << (Signal::TERM.as_raw() - 1) != 0).then_some(())
         };

@@ -49,35 +49,22 @@ fn names_from_every_source_of_the_system_are_pinged() {
     let net = Net::new();
     let _host = Host::start(&net.fleet, HOST);
     let dns = Dns::start(&net.monitor);
-    dns.write(
-        "resolv.conf",
-        "search bad..domain example.org\nnameserver 127.0.0.1\n",
-    );
+    dns.write("resolv.conf", "search bad..domain example.org\nnameserver 127.0.0.1\n");
     dns.write("hosts", &format!("{HOST} db-1.example.org db_1 # alias\n"));
-    for name in [
-        "web_1.example.org",
-        "web-2.example.org",
-        "short.example.org",
-    ] {
+    for name in ["web_1.example.org", "web-2.example.org", "short.example.org"] {
         dns.set(name, HOST);
     }
     dns.set("nowhere.example.org", "0.0.0.0");
     let good = ["web_1.example.org", "Web-2.example.org.", "short", "db_1"];
     let bad = ["nowhere.example.org", "late.example.org"];
-    let daemon = Daemon::run_by(
-        dns.heartprobe(),
-        &net.monitor,
-        &fleet(&[&good[..], &bad[..]].concat()),
-    );
+    let daemon =
+        Daemon::run_by(dns.heartprobe(), &net.monitor, &fleet(&[&good[..], &bad[..]].concat()));
     for name in good {
         daemon.until_state(name, State::Up);
     }
     let line = daemon.until_logged("2 of 6 names not resolved");
     assert!(line.contains("late.example.org: no such name"), "{line}");
-    assert!(
-        line.contains("nowhere.example.org: 0.0.0.0 is not the address of a host"),
-        "{line}"
-    );
+    assert!(line.contains("nowhere.example.org: 0.0.0.0 is not the address of a host"), "{line}");
     assert_eq!(daemon.scrape().pings("nowhere.example.org").unwrap_or(0), 0);
 
     // Though it was said to be missing for an hour.
@@ -96,16 +83,11 @@ fn changes_of_system_files_are_noticed() {
     dns.remove("resolv.conf");
     dns.set("web.example.org", HOST);
     dns.silence(true);
-    let daemon = Daemon::run_by(
-        dns.heartprobe(),
-        &net.monitor,
-        &fleet(&[HOST, "web.example.org", "db"]),
-    );
+    let daemon =
+        Daemon::run_by(dns.heartprobe(), &net.monitor, &fleet(&[HOST, "web.example.org", "db"]));
     daemon.until_state(HOST, State::Up);
     daemon.until("a line tells of the missing file", NOTICED, |_| {
-        !daemon
-            .lines_with("/etc/resolv.conf names no server")
-            .is_empty()
+        !daemon.lines_with("/etc/resolv.conf names no server").is_empty()
     });
     dns.silence(false);
     dns.write("resolv.conf", "nameserver 127.0.0.1\n");
@@ -167,9 +149,7 @@ fn name_that_dns_refuses_is_resolved_by_the_c_library() {
     let _server = Process::start(&net.monitor, dnsmasq().arg(record));
     // Only the C library reads these variables, so they stand in for a module such as mDNS.
     let mut program = etc.heartprobe();
-    program
-        .env("LOCALDOMAIN", "example.org")
-        .env("RES_OPTIONS", "ndots:2");
+    program.env("LOCALDOMAIN", "example.org").env("RES_OPTIONS", "ndots:2");
     let daemon = Daemon::run_by(program, &net.monitor, &fleet(&["pi.local", "nas"]));
     daemon.until_targets(2, "up", NOTICED);
 }
@@ -188,18 +168,14 @@ fn partial_answer_of_the_c_library_moves_no_host() {
         let records = NAMES.map(|name| format!("--host-record={name}.example.org,{addresses}"));
         let server = Process::start(
             &net.monitor,
-            dnsmasq()
-                .args(["--local=/lan/test/", "--log-facility=-"])
-                .args(records),
+            dnsmasq().args(["--local=/lan/test/", "--log-facility=-"]).args(records),
         );
         assert!(eventually(NOTICED, || server.stderr().contains("started")));
         server
     };
     let server = serve(&format!("{HOST},2001:db8:2::1"));
     let mut program = etc.heartprobe();
-    program
-        .env("LOCALDOMAIN", "example.org")
-        .env("RES_OPTIONS", "ndots:3");
+    program.env("LOCALDOMAIN", "example.org").env("RES_OPTIONS", "ndots:3");
     let daemon = Daemon::run_by(program, &net.monitor, &fleet(&NAMES));
     daemon.until_targets(2, "up", NOTICED);
 

@@ -39,22 +39,12 @@ fn killed_daemon_leaves_no_program_attached() {
         let mut daemon = Daemon::run(&net.monitor, &format!("xdp: {mode}\n{}", fleet(&[HOST])));
         daemon.until_state(HOST, State::Up);
         assert_eq!(xdp_mode(&net.monitor).as_deref(), Some(mode));
-        assert!(
-            programs_on_wire(&net.monitor) >= 2,
-            "receive and stamp\n{}",
-            daemon.log()
-        );
+        assert!(programs_on_wire(&net.monitor) >= 2, "receive and stamp\n{}", daemon.log());
         daemon.signal(Signal::KILL);
         daemon.exit(after(0));
         // The kernel frees what a dead process held a moment after it is reaped.
-        let clean = poll(after(0), || {
-            (programs_on_wire(&net.monitor) == 0).then_some(())
-        });
-        assert!(
-            clean.is_some(),
-            "{} programs left",
-            programs_on_wire(&net.monitor)
-        );
+        let clean = poll(after(0), || (programs_on_wire(&net.monitor) == 0).then_some(()));
+        assert!(clean.is_some(), "{} programs left", programs_on_wire(&net.monitor));
     }
 }
 
@@ -94,10 +84,7 @@ fn second_monitor_with_the_same_folder_is_refused() {
     let (mut second, _) = start();
     assert_eq!(second.exit(after(0)).code(), Some(1));
     let said = second.stderr();
-    assert!(
-        said.contains(&format!("(process {})", first.id())),
-        "{said}"
-    );
+    assert!(said.contains(&format!("(process {})", first.id())), "{said}");
     assert!(said.contains("--storage.path"), "{said}");
     first.signal(Signal::KILL);
     first.exit(after(0));
@@ -124,9 +111,8 @@ fn monitor_is_not_ready_while_it_starts() {
     assert!(starting.headers.contains("refresh: "), "browsers ask again");
     assert_eq!(get("/-/healthy").status, 200);
     assert_eq!(get("/-/ready").status, 503);
-    let ready = poll(Duration::from_secs(10) + after(0), || {
-        (get("/metrics").status == 200).then_some(())
-    });
+    let ready =
+        poll(Duration::from_secs(10) + after(0), || (get("/metrics").status == 200).then_some(()));
     assert!(ready.is_some(), "{}", daemon.log());
 }
 
@@ -150,10 +136,7 @@ fn monitor_stops_despite_an_open_connection() {
     require_root!();
     let net = Net::new();
     let mut daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
-    let _idle = net
-        .monitor
-        .enter(|| TcpStream::connect(Daemon::web()))
-        .unwrap();
+    let _idle = net.monitor.enter(|| TcpStream::connect(Daemon::web())).unwrap();
     daemon.signal(Signal::TERM);
     assert_eq!(daemon.exit(after(0)).code(), Some(0));
 }
@@ -166,10 +149,7 @@ fn configuration_error_names_file_line_and_remedy() {
     let mut daemon = Daemon::try_run(&net.monitor, config);
     assert_eq!(daemon.exit(after(0)).code(), Some(2), "{}", daemon.log());
     let said = daemon.logged_once("heartprobe.yml:3:");
-    assert!(
-        said.contains("intervall") && said.contains("did you mean interval?"),
-        "{said:?}"
-    );
+    assert!(said.contains("intervall") && said.contains("did you mean interval?"), "{said:?}");
 }
 
 #[test]
@@ -180,31 +160,18 @@ fn missing_configuration_is_named() {
     program.args(["run", "--config.file", "no-such.yml"]);
     let mut process = Process::start(&net.monitor, &mut program);
     assert_eq!(process.exit(after(0)).code(), Some(2));
-    assert_eq!(
-        process
-            .stderr()
-            .lines()
-            .filter(|line| line.contains("no-such.yml"))
-            .count(),
-        1
-    );
+    assert_eq!(process.stderr().lines().filter(|line| line.contains("no-such.yml")).count(), 1);
 }
 
 #[test]
 fn taken_web_port_is_a_fatal_error() {
     require_root!();
     let net = Net::new();
-    let _taken = net
-        .monitor
-        .enter(|| TcpListener::bind(Daemon::web()))
-        .unwrap();
+    let _taken = net.monitor.enter(|| TcpListener::bind(Daemon::web())).unwrap();
     let mut daemon = Daemon::try_run(&net.monitor, &fleet(&[HOST]));
     assert_eq!(daemon.exit(after(0)).code(), Some(1), "{}", daemon.log());
     let said = daemon.logged_once("127.0.0.1:9862");
-    assert!(
-        said.contains("--web.listen-address"),
-        "what to do: {said:?}"
-    );
+    assert!(said.contains("--web.listen-address"), "what to do: {said:?}");
     assert_eq!(programs_on_wire(&net.monitor), 0);
 }
 
@@ -221,12 +188,7 @@ fn two_monitors_on_one_machine_do_not_interfere() {
     fs::write(&file, fleet(&[HOST])).unwrap();
     let mut command = heartprobe();
     command
-        .args([
-            "run",
-            "--web.listen-address",
-            &web.to_string(),
-            "--config.file",
-        ])
+        .args(["run", "--web.listen-address", &web.to_string(), "--config.file"])
         .arg(&file)
         .arg("--storage.path")
         .arg(folder.path());
@@ -239,19 +201,12 @@ fn two_monitors_on_one_machine_do_not_interfere() {
     assert!(up.is_some(), "{}", second.stderr());
     // Sockets already ping while the programs load.
     let has_ebpf = || second.stderr().contains("timed by eBPF (TC)").then_some(());
-    assert!(
-        poll(Duration::from_secs(30), has_ebpf).is_some(),
-        "{}",
-        second.stderr()
-    );
+    assert!(poll(Duration::from_secs(30), has_ebpf).is_some(), "{}", second.stderr());
     let mut check = heartprobe();
     check.args(["check-kernel", WIRE]);
     let checked = net.monitor.enter(|| check.output()).unwrap();
     let told = String::from_utf8(checked.stdout).unwrap();
-    assert!(
-        told.contains("no native XDP: another XDP program"),
-        "{told}"
-    );
+    assert!(told.contains("no native XDP: another XDP program"), "{told}");
     let scrape = first.holds(HOST, State::Up, 3);
     for fate in ["stale", "forged", "malformed"] {
         assert_eq!(scrape.fate(fate), 0, "{fate}");
@@ -402,9 +357,7 @@ fn counters_and_sessions_continue_after_a_restart() {
         // Some are shown again with the first pong.
         let labels = [("target", HOST)];
         let after_pong = daemon.until("a pong", after(4), |scrape| {
-            scrape
-                .metric("heartprobe_target_rtt_seconds", &labels)
-                .is_some()
+            scrape.metric("heartprobe_target_rtt_seconds", &labels).is_some()
         });
         // Counters that went back by some seconds would be worse than new ones: Prometheus would count everything twice.
         let continues = signal == Signal::TERM;
@@ -420,9 +373,7 @@ fn counters_and_sessions_continue_after_a_restart() {
         }
         let again = |scrape: &Scrape| scrape.beats("stale") + scrape.beats("duplicate");
         let refused = if continues { again(&before) } else { 0 };
-        daemon.until("refused replays", after(4), |scrape| {
-            again(scrape) >= refused + beats
-        });
+        daemon.until("refused replays", after(4), |scrape| again(scrape) >= refused + beats);
         web.beat();
         let scrape = daemon.until("the next beat", after(4), |scrape| {
             scrape.service("beats_total", HOST, "web") == Some(counted + 1)

@@ -26,9 +26,7 @@ const NONE: &str = "0000000000000000";
 fn field(process: &Path, name: &str) -> String {
     let status = fs::read_to_string(process.join("status")).unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix(name));
-    line.unwrap_or_else(|| panic!("no {name} in {status}"))
-        .trim_matches([':', '\t'])
-        .to_owned()
+    line.unwrap_or_else(|| panic!("no {name} in {status}")).trim_matches([':', '\t']).to_owned()
 }
 
 #[test]
@@ -78,12 +76,9 @@ fn reflector_keeps_no_rights() {
         threads.map(|thread| thread.unwrap().path())
     };
     assert!(threads().count() > 1);
-    let all = poll(after(8), || {
-        threads().all(|thread| has_none(&thread)).then_some(())
-    });
-    let rights: Vec<_> = threads()
-        .map(|thread| fs::read_to_string(thread.join("status")))
-        .collect();
+    let all = poll(after(8), || threads().all(|thread| has_none(&thread)).then_some(()));
+    let rights: Vec<_> =
+        threads().map(|thread| fs::read_to_string(thread.join("status"))).collect();
     assert!(all.is_some(), "{rights:?}");
 }
 
@@ -102,8 +97,7 @@ fn history_continues_in_the_files_of_another_user() {
     };
     until_recorded(&daemon);
     let mut root = Command::new("setpriv");
-    root.arg("--bounding-set=-all,+dac_override")
-        .arg(heartprobe().get_program());
+    root.arg("--bounding-set=-all,+dac_override").arg(heartprobe().get_program());
     let daemon = daemon.restart_by(root, Signal::TERM);
     until_recorded(&daemon);
     assert!(!daemon.log().contains("set aside"), "{}", daemon.log());

@@ -26,24 +26,15 @@ fn reload_changes_targets_and_keeps_the_others() {
     let hosts = [HOST, "198.19.0.2", "198.19.0.3"];
     let _fleet = hosts.map(|host| Host::start(&net.fleet, host));
     let daemon = Daemon::run(&net.monitor, &fleet(&hosts[..2]));
-    daemon.until("the first has had six pongs", after(7), |scrape| {
-        scrape.pongs(HOST) >= Some(6)
-    });
+    daemon.until("the first has had six pongs", after(7), |scrape| scrape.pongs(HOST) >= Some(6));
     let before = daemon.until_state("198.19.0.2", State::Up);
 
     daemon.reload(&fleet(&[HOST, "198.19.0.3"]));
     daemon.until_state("198.19.0.3", State::Up);
     let scrape = daemon.holds(HOST, State::Up, 3);
     assert_eq!(scrape.state("198.19.0.2"), None, "it is gone");
-    assert!(
-        scrape.pings(HOST) > before.pings(HOST),
-        "its counters went on"
-    );
-    assert_eq!(
-        scrape.changes_to("up"),
-        before.changes_to("up") + 1,
-        "only the new one changed"
-    );
+    assert!(scrape.pings(HOST) > before.pings(HOST), "its counters went on");
+    assert_eq!(scrape.changes_to("up"), before.changes_to("up") + 1, "only the new one changed");
     assert_eq!(scrape.fate("forged"), 0);
 }
 
@@ -100,11 +91,7 @@ fn reload_by_http_returns_the_result() {
     daemon.configure("groups: [{name: test, targets: [300.1.1.1]}]");
     let refused = reload();
     assert_eq!(refused.status, 500);
-    assert!(
-        refused.body.contains("heartprobe.yml:1:"),
-        "{}",
-        refused.body
-    );
+    assert!(refused.body.contains("heartprobe.yml:1:"), "{}", refused.body);
     daemon.until_state("198.19.0.2", State::Up);
 }
 
@@ -125,9 +112,7 @@ fn scrape_after_a_reload_by_http_shows_the_new_fleet() {
         daemon.configure(&config(group));
         let answer = http::post(&net.monitor, Daemon::web(), "/-/reload", "").unwrap();
         assert_eq!(answer.status, 200);
-        let targets = daemon
-            .scrape()
-            .sum("heartprobe_targets", &[("group", group)]);
+        let targets = daemon.scrape().sum("heartprobe_targets", &[("group", group)]);
         assert_eq!(targets, 1, "{group}");
     }
 }
@@ -138,21 +123,10 @@ fn reload_that_does_not_fit_changes_nothing() {
     let net = Net::new();
     let _host = Host::start(&net.fleet, HOST);
     let folder = folder();
-    fs::write(
-        folder.path().join("key"),
-        "000102030405060708090a0b0c0d0e0f\n",
-    )
-    .unwrap();
-    let daemon = Daemon::run_in(
-        folder,
-        &net.monitor,
-        &format!("xdp: off\n{}", fleet(&[HOST])),
-    );
+    fs::write(folder.path().join("key"), "000102030405060708090a0b0c0d0e0f\n").unwrap();
+    let daemon = Daemon::run_in(folder, &net.monitor, &format!("xdp: off\n{}", fleet(&[HOST])));
     daemon.until_state(HOST, State::Up);
-    daemon.reload(&format!(
-        "xdp: off\nkeys: {{current: key}}\n{}",
-        fleet(&[HOST, "10.0.0.0/11"])
-    ));
+    daemon.reload(&format!("xdp: off\nkeys: {{current: key}}\n{}", fleet(&[HOST, "10.0.0.0/11"])));
     daemon.until_logged("configuration unchanged");
     let scrape = daemon.holds(HOST, State::Up, 4);
     assert_eq!(scrape.missed(HOST), Some(0));
@@ -208,11 +182,7 @@ fn reload_of_a_large_fleet_affects_only_what_changes() {
     let scrape = daemon.scrape();
     let up = [("group", "test"), ("state", "up")];
     assert_eq!(scrape.metric("heartprobe_targets", &up), Some(1.0));
-    assert_eq!(
-        scrape.state(HOST),
-        None,
-        "who is up has no series of its own"
-    );
+    assert_eq!(scrape.state(HOST), None, "who is up has no series of its own");
     let deaths = scrape.sum("heartprobe_state_changes_total", &in_crowd("dead"));
     assert_eq!(deaths, CROWD + 1, "only the new one died");
     assert_eq!(scrape.sum("heartprobe_pings_unsent_total", &[]), 0);

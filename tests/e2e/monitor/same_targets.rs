@@ -66,37 +66,16 @@ const QUESTIONABLE_RULES: [&str; 20] = [
 
 /// Files of targets: valid ones, and those that Prometheus refuses.
 const FILES: [(&str, &str); 20] = [
-    (
-        "labels.json",
-        r#"[{"targets": ["198.19.0.1:1"], "labels": {"a": "\u00e9\/", "b": null}}]"#,
-    ),
-    (
-        "labels.yml",
-        "- targets: ['198.19.0.1:1']\n  labels: {a: 1.10, b: on, c: null, d: ''}",
-    ),
-    (
-        "json-in.yaml",
-        r#"[{"targets": ["198.19.0.1:1"], "labels": {"a": "1"}}]"#,
-    ),
+    ("labels.json", r#"[{"targets": ["198.19.0.1:1"], "labels": {"a": "\u00e9\/", "b": null}}]"#),
+    ("labels.yml", "- targets: ['198.19.0.1:1']\n  labels: {a: 1.10, b: on, c: null, d: ''}"),
+    ("json-in.yaml", r#"[{"targets": ["198.19.0.1:1"], "labels": {"a": "1"}}]"#),
     ("yaml-in.json", "- targets: ['198.19.0.1:1']"),
-    (
-        "comment.json",
-        "[{\"targets\": [\"198.19.0.1:1\"]}] # hosts",
-    ),
+    ("comment.json", "[{\"targets\": [\"198.19.0.1:1\"]}] # hosts"),
     ("comma.json", r#"[{"targets": ["198.19.0.1:1"],}]"#),
     ("two.json", r#"[{"targets": ["198.19.0.1:1"]}] []"#),
-    (
-        "duplicate-key.yml",
-        "- targets: ['198.19.0.1:1']\n  targets: ['198.19.0.2:1']",
-    ),
-    (
-        "duplicate-label.yml",
-        "- {targets: ['198.19.0.1:1'], labels: {a: 1, a: 2}}",
-    ),
-    (
-        "no-labels.json",
-        r#"[{"targets": ["198.19.0.1:1"], "labels": null}]"#,
-    ),
+    ("duplicate-key.yml", "- targets: ['198.19.0.1:1']\n  targets: ['198.19.0.2:1']"),
+    ("duplicate-label.yml", "- {targets: ['198.19.0.1:1'], labels: {a: 1, a: 2}}"),
+    ("no-labels.json", r#"[{"targets": ["198.19.0.1:1"], "labels": null}]"#),
     ("no-targets.json", r#"[{"targets": null}, {}]"#),
     ("null.json", "null"),
     ("null.yml", "null"),
@@ -111,19 +90,10 @@ const FILES: [(&str, &str); 20] = [
 
 /// Prometheus refuses these as a whole. Here, a fault in one entry does not cost the others.
 const PARTLY_VALID_FILES: [(&str, &str); 6] = [
-    (
-        "unquoted.json",
-        r#"[{"targets": ["198.19.0.1:1"], "labels": {"a": 1}}]"#,
-    ),
-    (
-        "unknown-key.json",
-        r#"[{"targets": ["198.19.0.1:1"], "port": "1"}]"#,
-    ),
+    ("unquoted.json", r#"[{"targets": ["198.19.0.1:1"], "labels": {"a": 1}}]"#),
+    ("unknown-key.json", r#"[{"targets": ["198.19.0.1:1"], "port": "1"}]"#),
     ("unknown-key.yml", "- {targets: ['198.19.0.1:1'], port: 1}"),
-    (
-        "invalid-label.yml",
-        "- {targets: ['198.19.0.1:1'], labels: {1a: 1}}",
-    ),
+    ("invalid-label.yml", "- {targets: ['198.19.0.1:1'], labels: {1a: 1}}"),
     ("nothing.json", r#"[null, {"targets": ["198.19.0.1:1"]}]"#),
     ("nothing.yml", "-\n- targets: ['198.19.0.1:1']"),
 ];
@@ -223,10 +193,7 @@ fn rules_make_the_same_targets_as_in_prometheus() {
     fs::write(&list, LIST).unwrap();
     let case = |rule| {
         let files = format!("file_sd_configs: [{{files: ['{}']}}]", list.display());
-        (
-            rule,
-            format!("{files}, relabel_configs: [{rule}, {SHOW_ADDRESS}]"),
-        )
+        (rule, format!("{files}, relabel_configs: [{rule}, {SHOW_ADDRESS}]"))
     };
     compare(&net, &Dns::start(&net.monitor), &RULES.map(case));
 }
@@ -301,10 +268,7 @@ fn dns_records_make_the_same_targets_as_in_prometheus() {
     let show = "{regex: __meta_dns_(.+), action: labelmap}";
     let case = |lookup| {
         let lists = format!("dns_sd_configs: [{lookup}]");
-        (
-            lookup,
-            format!("{lists}, relabel_configs: [{show}, {SHOW_ADDRESS}]"),
-        )
+        (lookup, format!("{lists}, relabel_configs: [{show}, {SHOW_ADDRESS}]"))
     };
     compare(&net, &etc, &LOOKUPS.map(case));
 }

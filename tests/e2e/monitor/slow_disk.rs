@@ -49,10 +49,8 @@ impl<'net> Site<'net> {
         let (records, storage) = (folder(), folder());
         let record = |file, words| {
             let file = records.path().join(file);
-            let command = format!(
-                "[sh, -c, 'echo $HEARTPROBE_ACTION {words} >> {}']",
-                file.display()
-            );
+            let command =
+                format!("[sh, -c, 'echo $HEARTPROBE_ACTION {words} >> {}']", file.display());
             format!("{{start: {command}, end: {command}}}")
         };
         let config = format!(
@@ -79,14 +77,7 @@ impl<'net> Site<'net> {
             scrape.service_state(ZOMBIE, "web") == Some(State::Up)
         });
         service.stop();
-        let site = Self {
-            net,
-            dead,
-            later,
-            _zombie: (zombie, service),
-            records,
-            storage: path,
-        };
+        let site = Self { net, dead, later, _zombie: (zombie, service), records, storage: path };
         site.dead.now(silent());
         site.run_job("false");
         site.until(&daemon, "three pages and an action", || {
@@ -98,24 +89,13 @@ impl<'net> Site<'net> {
 
     fn run_job(&self, command: &str) {
         let mut beat = heartprobe();
-        beat.args([
-            "beat",
-            "--to",
-            "198.18.0.1",
-            "--job",
-            "backup",
-            "--",
-            command,
-        ]);
+        beat.args(["beat", "--to", "198.18.0.1", "--job", "backup", "--", command]);
         self.net.fleet.enter(|| beat.output()).unwrap();
     }
 
     fn lines(&self, file: &str) -> Vec<String> {
         let text = fs::read_to_string(self.records.path().join(file));
-        text.unwrap_or_default()
-            .lines()
-            .map(str::to_owned)
-            .collect()
+        text.unwrap_or_default().lines().map(str::to_owned).collect()
     }
 
     #[track_caller]
@@ -133,9 +113,7 @@ impl<'net> Site<'net> {
     fn kill_later(&self, daemon: &Daemon<'_>) {
         self.later.now(silent());
         self.until(daemon, "the new outage pages", || {
-            self.lines("pages")
-                .iter()
-                .any(|page| page.contains(LATER) || page.ends_with("=b"))
+            self.lines("pages").iter().any(|page| page.contains(LATER) || page.ends_with("=b"))
         });
     }
 }
@@ -184,19 +162,9 @@ impl SlowFiles {
 
 /// Returns the files that the monitor reads in a folder and below it.
 fn files_in(folder: &Path) -> Vec<PathBuf> {
-    let paths = fs::read_dir(folder)
-        .unwrap()
-        .map(|entry| entry.unwrap().path());
-    let files = paths.flat_map(|path| {
-        if path.is_dir() {
-            files_in(&path)
-        } else {
-            vec![path]
-        }
-    });
-    files
-        .filter(|file| !file.ends_with("heartprobe.yml") && !file.ends_with("lock"))
-        .collect()
+    let paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let files = paths.flat_map(|path| if path.is_dir() { files_in(&path) } else { vec![path] });
+    files.filter(|file| !file.ends_with("heartprobe.yml") && !file.ends_with("lock")).collect()
 }
 
 /// Returns the sorted ids of the open incidents.
@@ -233,9 +201,7 @@ fn slow_start_keeps_pages_jobs_and_the_history_of_actions() {
         slow = SlowFiles::new(files);
     });
     // Pings do not wait for the disk.
-    daemon.until("an answer", WITHIN, |scrape| {
-        scrape.state(LATER) == Some(State::Up)
-    });
+    daemon.until("an answer", WITHIN, |scrape| scrape.state(LATER) == Some(State::Up));
     slow.answer();
 
     until_job(&daemon, "backup", "failed");
@@ -251,10 +217,7 @@ fn slow_start_keeps_pages_jobs_and_the_history_of_actions() {
     assert!(ids.iter().all(|id| open_ids(&daemon).contains(id)));
     let after = site.lines("pages");
     assert_eq!(after[..after.len() - 1], pages, "{}", daemon.log());
-    assert_eq!(
-        site.lines("fenced"),
-        [DEAD, LATER].map(|host| format!("start {host}"))
-    );
+    assert_eq!(site.lines("fenced"), [DEAD, LATER].map(|host| format!("start {host}")));
 }
 
 #[test]
@@ -266,9 +229,7 @@ fn page_of_a_job_stays_open_while_only_the_jobs_are_unread() {
     let daemon = daemon.restart_unready(Signal::TERM, || {
         slow = SlowFiles::new([site.storage.join("jobs.json.gz")]);
     });
-    daemon.until("an answer", WITHIN, |scrape| {
-        scrape.state(LATER) == Some(State::Up)
-    });
+    daemon.until("an answer", WITHIN, |scrape| scrape.state(LATER) == Some(State::Up));
     site.kill_later(&daemon);
     slow.answer();
     until_job(&daemon, "backup", "failed");
@@ -290,9 +251,7 @@ fn disk_that_never_answers_hides_no_outage_and_loses_no_file() {
         slow = SlowFiles::new(files_in(&site.storage));
         site.dead.now(answer());
     });
-    daemon.until("an answer", WITHIN, |scrape| {
-        scrape.state(LATER) == Some(State::Up)
-    });
+    daemon.until("an answer", WITHIN, |scrape| scrape.state(LATER) == Some(State::Up));
     site.kill_later(&daemon);
     // The hold and the earlier actions are unknown.
     assert_eq!(site.lines("fenced").len(), 1);
@@ -312,9 +271,7 @@ fn rules_continue_when_the_disk_answers_after_pages_have_stopped_waiting() {
     let daemon = daemon.restart_unready(Signal::TERM, || {
         slow = SlowFiles::new(files_in(&site.storage.join("actions")));
     });
-    daemon.until("an answer", WITHIN, |scrape| {
-        scrape.state(LATER) == Some(State::Up)
-    });
+    daemon.until("an answer", WITHIN, |scrape| scrape.state(LATER) == Some(State::Up));
     site.kill_later(&daemon);
     assert_eq!(site.lines("fenced").len(), 1);
     let has_called_hook = || {
@@ -325,18 +282,11 @@ fn rules_continue_when_the_disk_answers_after_pages_have_stopped_waiting() {
     assert!(!eventually(Duration::from_secs(20), has_called_hook));
     slow.answer();
     site.until(&daemon, "the webhook", has_called_hook);
-    site.until(&daemon, "the next action", || {
-        site.lines("fenced").len() > 1
-    });
+    site.until(&daemon, "the next action", || site.lines("fenced").len() > 1);
     site.dead.now(answer());
-    site.until(&daemon, "the earlier action ends", || {
-        site.lines("fenced").len() > 2
-    });
+    site.until(&daemon, "the earlier action ends", || site.lines("fenced").len() > 2);
     let expected = [("start", DEAD), ("start", LATER), ("end", DEAD)];
-    assert_eq!(
-        site.lines("fenced"),
-        expected.map(|(step, host)| format!("{step} {host}"))
-    );
+    assert_eq!(site.lines("fenced"), expected.map(|(step, host)| format!("{step} {host}")));
 }
 
 #[test]
@@ -348,9 +298,7 @@ fn page_of_a_job_ends_while_an_unrelated_file_is_unread() {
     let daemon = daemon.restart_unready(Signal::TERM, || {
         slow = SlowFiles::new([site.storage.join("action-history.json.gz")]);
     });
-    daemon.until("an answer", WITHIN, |scrape| {
-        scrape.state(LATER) == Some(State::Up)
-    });
+    daemon.until("an answer", WITHIN, |scrape| scrape.state(LATER) == Some(State::Up));
     until_job(&daemon, "backup", "failed");
     site.run_job("true");
     site.until(&daemon, "the job's page ends", || {
@@ -370,9 +318,7 @@ fn open_incidents_continue_while_their_archive_is_unread() {
         fs::write(&archive, "").unwrap();
         slow = SlowFiles::new([archive]);
     });
-    daemon.until("an answer", WITHIN, |scrape| {
-        scrape.state(LATER) == Some(State::Up)
-    });
+    daemon.until("an answer", WITHIN, |scrape| scrape.state(LATER) == Some(State::Up));
     site.until(&daemon, "the same incidents", || {
         let open = open_ids(&daemon);
         ids.iter().all(|id| open.contains(id))
@@ -431,7 +377,5 @@ fn start_removes_the_unfinished_files_of_a_kill() {
             fs::write(file, "{").unwrap();
         }
     });
-    site.until(&daemon, "they are removed", || {
-        !unfinished.iter().any(|file| file.exists())
-    });
+    site.until(&daemon, "they are removed", || !unfinished.iter().any(|file| file.exists()));
 }

@@ -61,35 +61,21 @@ fn slow_list_is_awaited_while_other_targets_are_probed() {
     daemon.until_state(OTHER, State::Up);
     daemon.until_logged("up.conf stays as it is");
     let scrape = daemon.holds(OTHER, State::Up, 4);
-    assert_eq!(
-        scrape.count("heartprobe_file_sd_unread_sources", &[]),
-        Some(1)
-    );
+    assert_eq!(scrape.count("heartprobe_file_sd_unread_sources", &[]), Some(1));
     let ready = daemon.get("/-/ready").unwrap();
     assert_eq!(ready.status, 503);
     assert!(ready.body.contains(URL), "{}", ready.body);
     assert_eq!(status(&daemon, "/v1/health/service/web"), 503);
     assert_eq!(status(&daemon, "/v1/health/service/other"), 200);
     let summary = daemon.get("/api/v1/summary").unwrap().body;
-    assert!(
-        summary.contains("targets of group web: not read"),
-        "{summary}"
-    );
+    assert!(summary.contains("targets of group web: not read"), "{summary}");
     assert_eq!(fs::read_to_string(&file).unwrap(), "as before");
 
     server.set(Some(LIVING));
     let scrape = daemon.until_state(LIVING, State::Up);
-    assert_eq!(
-        scrape.count("heartprobe_file_sd_unread_sources", &[]),
-        Some(0)
-    );
-    until(&daemon, "the file is written", || {
-        fs::read_to_string(&file).unwrap().contains(LIVING)
-    });
-    assert_eq!(
-        daemon.get("/-/ready").unwrap().body,
-        "heartprobe is ready\n"
-    );
+    assert_eq!(scrape.count("heartprobe_file_sd_unread_sources", &[]), Some(0));
+    until(&daemon, "the file is written", || fs::read_to_string(&file).unwrap().contains(LIVING));
+    assert_eq!(daemon.get("/-/ready").unwrap().body, "heartprobe is ready\n");
     assert_eq!(status(&daemon, "/v1/health/service/web"), 200);
 }
 
@@ -109,10 +95,7 @@ fn verdicts_counters_and_actions_outlive_restarts_without_their_list() {
         read("up.conf").contains(" down;") && read("orders") == "start\n"
     });
     let since = |daemon: &Daemon<'_>| {
-        let target = daemon
-            .get(&format!("/api/v1/targets/web/{DEAD}"))
-            .unwrap()
-            .body;
+        let target = daemon.get(&format!("/api/v1/targets/web/{DEAD}")).unwrap().body;
         let target: serde_json::Value = serde_json::from_str(&target).unwrap();
         target["since"].as_str().unwrap()[..19].to_owned()
     };
@@ -127,24 +110,16 @@ fn verdicts_counters_and_actions_outlive_restarts_without_their_list() {
         });
         daemon.until_state(OTHER, State::Up);
         assert_eq!(daemon.holds(OTHER, State::Up, 12).state(DEAD), None);
-        assert_eq!(
-            (read("up.conf"), read("orders")),
-            (file.clone(), "start\n".to_owned())
-        );
+        assert_eq!((read("up.conf"), read("orders")), (file.clone(), "start\n".to_owned()));
     }
 
     server.set(Some(&both));
-    let scrape = daemon.until("the list is read", NOTICED, |scrape| {
-        scrape.state(DEAD).is_some()
-    });
+    let scrape = daemon.until("the list is read", NOTICED, |scrape| scrape.state(DEAD).is_some());
     assert_eq!(scrape.state(DEAD), Some(State::Dead));
     assert!(scrape.pongs(LIVING) >= pongs);
     daemon.holds(DEAD, State::Dead, 16);
     assert_eq!(since(&daemon), died);
-    assert_eq!(
-        (read("up.conf"), read("orders")),
-        (file, "start\n".to_owned())
-    );
+    assert_eq!((read("up.conf"), read("orders")), (file, "start\n".to_owned()));
 
     let _back = Host::start(&net.fleet, DEAD);
     until(&daemon, "the host is back in service", || {
@@ -189,11 +164,7 @@ fn fleet_grows_without_a_restart_and_ebpf_receives_for_all_of_it() {
 
     config += "- {name: crowd, interval: 1h, session_timeout: 1h, services: [a], targets: [198.18.64.0/18]}\n";
     for group in 0..300 {
-        writeln!(
-            config,
-            "- {{name: g{group}, interval: 1h, targets: [198.19.1.1]}}"
-        )
-        .unwrap();
+        writeln!(config, "- {{name: g{group}, interval: 1h, targets: [198.19.1.1]}}").unwrap();
     }
     writeln!(config, "- {{name: last, targets: [{LIVING}]}}").unwrap();
     daemon.reload(&config);

@@ -15,15 +15,8 @@ const HOSTS: [&str; 2] = ["198.19.0.1", "2001:db8:1::1"];
 
 /// Returns how many UDP datagrams and echo requests the sockets of a namespace have sent.
 fn sent_by_sockets(net: &Net) -> u64 {
-    let counters = [
-        "UdpOutDatagrams",
-        "Udp6OutDatagrams",
-        "IcmpOutEchos",
-        "Icmp6OutEchos",
-    ];
-    let shown = net
-        .monitor
-        .run("nstat", &[&["-asz"], &counters[..]].concat());
+    let counters = ["UdpOutDatagrams", "Udp6OutDatagrams", "IcmpOutEchos", "Icmp6OutEchos"];
+    let shown = net.monitor.run("nstat", &[&["-asz"], &counters[..]].concat());
     let count = |line: &str| line.split_whitespace().nth(1)?.parse::<u64>().ok();
     let counts: Vec<_> = shown.lines().filter_map(count).collect();
     assert_eq!(counts.len(), counters.len(), "{shown}");
@@ -39,11 +32,8 @@ fn every_kind_of_probe_is_sent_with_the_capabilities_of_the_unit() {
         let config = fleet(&HOSTS).replace("defaults: {", &format!("defaults: {{probe: {probe}, "));
         let config = format!("engine: af-xdp\n{config}");
         let daemon = Daemon::run_by(heartprobe_with_capabilities(), &net.monitor, &config);
-        let hosts = if probe == "stamp" {
-            ["198.19.0.1:862", "[2001:db8:1::1]:862"]
-        } else {
-            HOSTS
-        };
+        let hosts =
+            if probe == "stamp" { ["198.19.0.1:862", "[2001:db8:1::1]:862"] } else { HOSTS };
         for host in hosts {
             daemon.until_state(host, State::Up);
         }
@@ -51,11 +41,7 @@ fn every_kind_of_probe_is_sent_with_the_capabilities_of_the_unit() {
         let scrape = hosts.map(|host| daemon.holds(host, State::Up, 4));
         assert_eq!(scrape[1].engine("transmit"), Some("af-xdp"));
         // A pong that a busy machine delays is followed by a check.
-        assert!(
-            sent_by_sockets(&net) - before < 4,
-            "{probe}\n{}",
-            daemon.log()
-        );
+        assert!(sent_by_sockets(&net) - before < 4, "{probe}\n{}", daemon.log());
     }
 }
 
@@ -84,10 +70,7 @@ fn frames_that_the_driver_drops_are_unsent() {
     require_root!();
     let net = Net::new();
     let _hosts = HOSTS.map(|host| Host::start(&net.fleet, host));
-    let daemon = Daemon::run(
-        &net.monitor,
-        &format!("engine: af-xdp\n{}", fleet(&HOSTS[..1])),
-    );
+    let daemon = Daemon::run(&net.monitor, &format!("engine: af-xdp\n{}", fleet(&HOSTS[..1])));
     daemon.until_state(HOSTS[0], State::Up);
     // The link stays up, but a veth drops what is too long for its other end.
     net.fleet.ip(&format!("link set {WIRE} mtu 68"));
@@ -112,10 +95,8 @@ fn drop_raw_frames(net: &Net) {
             "table ip t {{ chain c {{ type filter hook {hook} priority 0; udp dport 4862 {rule}; }}; }}"
         )
     };
-    net.monitor
-        .run("nft", &[&table("output", "ip dscp set 46")]);
-    net.fleet
-        .run("nft", &[&table("input", "ip dscp != 46 drop")]);
+    net.monitor.run("nft", &[&table("output", "ip dscp set 46")]);
+    net.fleet.run("nft", &[&table("input", "ip dscp != 46 drop")]);
 }
 
 #[test]

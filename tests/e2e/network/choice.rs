@@ -199,9 +199,7 @@ fn unlisted_interface_is_named() {
     let config = format!("interfaces: [eht0]\n{}", fleet(&[HOST]));
     let daemon = Daemon::run(&net.monitor, &config);
     let why = "replies are timed by sockets: `interfaces` does not list it";
-    daemon.until("the log names it", after(1), |_| {
-        !daemon.lines_with(why).is_empty()
-    });
+    daemon.until("the log names it", after(1), |_| !daemon.lines_with(why).is_empty());
 }
 
 #[test]
@@ -215,11 +213,7 @@ fn probers_share_the_fleet() {
     let _hosts = hosts.map(|host| Host::start(&net.fleet, host));
     // At a rate that an emulator keeps up with. Otherwise the probers take both of its CPUs.
     let crowd = "  - {name: crowd, interval: 2s, retries: off, targets: [198.18.64.0/22]}\n";
-    let config = format!(
-        "engine: kernel\npumps: [{}]\n{}{crowd}",
-        pumps.join(", "),
-        fleet(&hosts)
-    );
+    let config = format!("engine: kernel\npumps: [{}]\n{}{crowd}", pumps.join(", "), fleet(&hosts));
     let daemon = Daemon::run(&net.monitor, &config);
     for host in hosts {
         daemon.until_state(host, State::Up);
@@ -232,10 +226,7 @@ fn probers_share_the_fleet() {
     assert!(scrape.sum("heartprobe_target_pings_total", &in_crowd) >= 3 * 1022);
     let threads = daemon.threads();
     for name in ["prober", "prober-1"].into_iter().take(pumps.len()) {
-        assert!(
-            threads.iter().any(|thread| thread == name),
-            "{name} among {threads:?}"
-        );
+        assert!(threads.iter().any(|thread| thread == name), "{name} among {threads:?}");
     }
 }
 
@@ -264,13 +255,9 @@ fn native_xdp_that_receives_nothing_gives_way_to_tc_for_good() {
     require_root!();
     let net = Net::new();
     // Replies come in fragments, which XDP passes on as it does frames without linear bytes.
-    net.fleet
-        .ip(&format!("route add 198.18.0.1 dev {WIRE} mtu lock 68"));
+    net.fleet.ip(&format!("route add 198.18.0.1 dev {WIRE} mtu lock 68"));
     let hosts: Vec<_> = (1..=8).map(|host| format!("198.19.0.{host}")).collect();
-    let _hosts: Vec<_> = hosts
-        .iter()
-        .map(|host| Host::start(&net.fleet, host))
-        .collect();
+    let _hosts: Vec<_> = hosts.iter().map(|host| Host::start(&net.fleet, host)).collect();
     let with_hosts = |config: String| config.replace(HOST, &hosts.join("\", \""));
     let daemon = Daemon::run(&net.monitor, &with_hosts(with_crowd(200_000)));
     daemon.until_logged_times("timed by eBPF (native XDP)", 1, UNDER_LOAD);

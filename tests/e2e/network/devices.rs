@@ -61,15 +61,9 @@ impl Uplink {
         for (host, address) in uplink.addresses().iter().enumerate() {
             uplink.far.ip(&format!("addr add {address}/32 dev lo"));
             let service = Service::of(address, "web").every(Duration::from_secs(1));
-            let service = if host == 0 {
-                service.with_acks()
-            } else {
-                service
-            };
+            let service = if host == 0 { service.with_acks() } else { service };
             let sender = service.start_to(&uplink.far, &format!("198.18.{number}.1"));
-            uplink
-                .hosts
-                .push((Host::start(&uplink.far, address), sender));
+            uplink.hosts.push((Host::start(&uplink.far, address), sender));
         }
         uplink
     }
@@ -214,28 +208,18 @@ fn assert_verdicts(daemon: &Daemon<'_>, uplinks: &[Uplink], away: Option<Device>
     });
     assert!(is_settled, "without {away:?}: {wrong:#?}\n{}", daemon.log());
 
-    let up = expected
-        .into_iter()
-        .filter(|(_, state)| *state == State::Up);
+    let up = expected.into_iter().filter(|(_, state)| *state == State::Up);
     let up: BTreeSet<_> = up.map(|(host, _)| host).collect();
     assert_eq!(up, uplinks.iter().flat_map(Uplink::alive).collect());
 
     let events = daemon.json("events?limit=1000");
-    assert!(
-        events["next"].is_null(),
-        "too many events\n{}",
-        daemon.log()
-    );
+    assert!(events["next"].is_null(), "too many events\n{}", daemon.log());
     let is_false = |event: &&Value| {
         (event["to"] == "dead" || event["to"] == "zombie") && event["target"] != dead
     };
     let events = events["events"].as_array().unwrap();
     let false_deaths: Vec<_> = events.iter().filter(is_false).collect();
-    assert!(
-        false_deaths.is_empty(),
-        "{false_deaths:#?}\n{}",
-        daemon.log()
-    );
+    assert!(false_deaths.is_empty(), "{false_deaths:#?}\n{}", daemon.log());
 }
 
 fn restart_and_cut(device: Device) {
@@ -262,12 +246,7 @@ fn restart_and_cut(device: Device) {
     let acked = uplinks.iter().zip(acks);
     for (uplink, before) in acked.filter(|(uplink, _)| uplink.device != Device::Vrf) {
         let is_acked = eventually(WITHIN, || uplink.hosts[0].1.acks() > before);
-        assert!(
-            is_acked,
-            "no ack through {}\n{}",
-            uplink.name(),
-            daemon.log()
-        );
+        assert!(is_acked, "no ack through {}\n{}", uplink.name(), daemon.log());
     }
 
     uplinks[own].cut();

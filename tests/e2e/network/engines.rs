@@ -41,44 +41,20 @@ fn untagged_pongs_are_counted() {
 #[test]
 fn pongs_with_one_vlan_tag_are_counted() {
     require_root!();
-    is_understood(
-        &Wrapping {
-            vlans: vec![100],
-            options: false,
-        },
-        &RAW,
-    );
+    is_understood(&Wrapping { vlans: vec![100], options: false }, &RAW);
 }
 
 #[test]
 fn pongs_with_two_vlan_tags_are_counted() {
     require_root!();
-    is_understood(
-        &Wrapping {
-            vlans: vec![100, 200],
-            options: false,
-        },
-        &RAW,
-    );
+    is_understood(&Wrapping { vlans: vec![100, 200], options: false }, &RAW);
 }
 
 #[test]
 fn pongs_with_ipv4_options_are_counted() {
     require_root!();
-    is_understood(
-        &Wrapping {
-            vlans: Vec::new(),
-            options: true,
-        },
-        &RAW[..1],
-    );
-    is_understood(
-        &Wrapping {
-            vlans: vec![100],
-            options: true,
-        },
-        &RAW[..1],
-    );
+    is_understood(&Wrapping { vlans: Vec::new(), options: true }, &RAW[..1]);
+    is_understood(&Wrapping { vlans: vec![100], options: true }, &RAW[..1]);
 }
 
 #[test]
@@ -148,10 +124,7 @@ fn foreign_packets_pass_unchanged() {
         let daemon = Daemon::run(&net.monitor, &format!("xdp: {hook}\n{}", fleet(&[HOST])));
         daemon.until_state(HOST, State::Up);
         assert_eq!(programs_on_wire(&net.monitor), 2, "receive and stamp");
-        net.monitor.run(
-            "fping",
-            &["-q", "-c", "3", "-p", "50", "198.18.0.2", "2001:db8::2"],
-        );
+        net.monitor.run("fping", &["-q", "-c", "3", "-p", "50", "198.18.0.2", "2001:db8::2"]);
         assert_eq!(daemon.scrape().fate("malformed"), 0);
     }
 }
@@ -163,32 +136,20 @@ fn stamp_is_right(offload: &str) {
     let wire = Responder::watch(&net.fleet);
     let daemon = Daemon::run(
         &net.monitor,
-        &format!(
-            "engine: socket\n{}",
-            fleet(&["198.18.64.0/27", "2001:db8:2::/123"])
-        ),
+        &format!("engine: socket\n{}", fleet(&["198.18.64.0/27", "2001:db8:2::/123"])),
     );
     let pings = wire.pings(120, after(3));
     for family in [4, 6] {
-        let pings = pings
-            .iter()
-            .filter(|ping| ping.datagram.source.is_ipv4() == (family == 4));
+        let pings = pings.iter().filter(|ping| ping.datagram.source.is_ipv4() == (family == 4));
         assert!(pings.clone().count() >= 30, "pings on IPv{family}");
         for ping in pings {
             assert_eq!(ping.datagram.checksum, expected_checksum(ping), "{ping:?}");
-            assert!(
-                ping.message.time <= ping.time,
-                "sent before it was received: {ping:?}"
-            );
+            assert!(ping.message.time <= ping.time, "sent before it was received: {ping:?}");
             let age = ping.time - ping.message.time;
             assert!(age < SLACK.as_nanos() as u64, "{age} ns: {ping:?}");
         }
     }
-    assert!(
-        programs_on_wire(&net.monitor) >= 2,
-        "receive and stamp\n{}",
-        daemon.log()
-    );
+    assert!(programs_on_wire(&net.monitor) >= 2, "receive and stamp\n{}", daemon.log());
 }
 
 fn expected_checksum(ping: &Captured) -> u16 {
@@ -229,16 +190,9 @@ fn ping_has_the_time_of_its_departure() {
     // before the first left.
     let batch = |pair: &&[Captured]| pair[1].time - pair[0].time < 200_000;
     let pairs: Vec<_> = pings.windows(2).filter(batch).collect();
-    let stamped = pairs
-        .iter()
-        .filter(|pair| pair[1].message.time > pair[0].time)
-        .count();
+    let stamped = pairs.iter().filter(|pair| pair[1].message.time > pair[0].time).count();
     assert!(pairs.len() > 100, "{} pairs", pairs.len());
-    assert!(
-        stamped * 2 > pairs.len(),
-        "{stamped} of {} pairs",
-        pairs.len()
-    );
+    assert!(stamped * 2 > pairs.len(), "{stamped} of {} pairs", pairs.len());
 }
 
 fn receive_mode(scrape: &Scrape) -> &str {

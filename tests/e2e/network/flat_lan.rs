@@ -28,18 +28,14 @@ fn until(daemon: &Daemon<'_>, what: &str, condition: impl Fn(&Scrape) -> bool) -
 fn flat() -> Net {
     let net = Net::new();
     for prefix in ["198.19.0.0/16", "198.18.64.0/18", "2001:db8:2::/48"] {
-        net.monitor
-            .ip(&format!("route replace {prefix} dev {WIRE}"));
+        net.monitor.ip(&format!("route replace {prefix} dev {WIRE}"));
     }
     net
 }
 
 /// Fails outside the emulator, because the limits of the neighbour table apply to the whole machine.
 fn require_emulator() {
-    assert!(
-        env::var_os("HEARTPROBE_TEST_EMULATED").is_some(),
-        "run `cargo xtask kernels`"
-    );
+    assert!(env::var_os("HEARTPROBE_TEST_EMULATED").is_some(), "run `cargo xtask kernels`");
 }
 
 fn limit_file(family: &str) -> String {
@@ -56,18 +52,9 @@ fn set_default_limits() {
 /// Runs the command with which the systemd unit raises the limits.
 fn raise_limits() {
     let unit = include_str!("../../../deploy/heartprobe.service");
-    let line = unit
-        .lines()
-        .find(|line| line.starts_with("ExecStartPre="))
-        .unwrap();
+    let line = unit.lines().find(|line| line.starts_with("ExecStartPre=")).unwrap();
     let script = line.split('\'').nth(1).unwrap().replace("$$", "$");
-    assert!(
-        Command::new("sh")
-            .args(["-c", &script])
-            .status()
-            .unwrap()
-            .success()
-    );
+    assert!(Command::new("sh").args(["-c", &script]).status().unwrap().success());
 }
 
 /// Returns how often the tables were full: the last column of their statistics.
@@ -75,11 +62,8 @@ fn overflows() -> u64 {
     let text = ["arp", "ndisc"]
         .map(|table| fs::read_to_string(format!("/proc/net/stat/{table}_cache")).unwrap())
         .concat();
-    let last = text
-        .lines()
-        .filter_map(|line| line.split_whitespace().last());
-    last.filter_map(|count| u64::from_str_radix(count, 16).ok())
-        .sum()
+    let last = text.lines().filter_map(|line| line.split_whitespace().last());
+    last.filter_map(|count| u64::from_str_radix(count, 16).ok()).sum()
 }
 
 #[test]
@@ -90,10 +74,7 @@ fn hosts_beyond_the_neighbour_table_are_unwatched_until_the_unit_raises_its_limi
     let net = flat();
     let mut addresses = String::new();
     for host in 0x400..0x600 {
-        let _ = writeln!(
-            addresses,
-            "addr add 2001:db8::{host:x}/128 dev {WIRE} nodad"
-        );
+        let _ = writeln!(addresses, "addr add 2001:db8::{host:x}/128 dev {WIRE} nodad");
     }
     let batch = tempfile::NamedTempFile::new().unwrap();
     fs::write(batch.path(), addresses).unwrap();
@@ -115,9 +96,7 @@ fn hosts_beyond_the_neighbour_table_are_unwatched_until_the_unit_raises_its_limi
     raise_limits();
     let limits = ["ipv4", "ipv6"].map(|family| fs::read_to_string(limit_file(family)).unwrap());
     assert_eq!(limits, ["131072\n", "500000\n"]);
-    until(&daemon, "all are up", |scrape| {
-        scrape.targets("up") == 1_022 + 510 + 512 + 30
-    });
+    until(&daemon, "all are up", |scrape| scrape.targets("up") == 1_022 + 510 + 512 + 30);
 }
 
 #[test]
@@ -126,29 +105,18 @@ fn neighbour_table_that_others_have_filled_causes_no_death() {
     require_emulator();
     set_default_limits();
     let net = flat();
-    net.monitor.sysctl(
-        &format!("net/ipv4/neigh/{WIRE}/base_reachable_time_ms"),
-        "900000",
-    );
+    net.monitor.sysctl(&format!("net/ipv4/neigh/{WIRE}/base_reachable_time_ms"), "900000");
     let _server = net.fleet.enter(|| TcpListener::bind("0.0.0.0:80").unwrap());
-    let other = net
-        .monitor
-        .enter(|| std::net::UdpSocket::bind("0.0.0.0:0").unwrap());
+    let other = net.monitor.enter(|| std::net::UdpSocket::bind("0.0.0.0:0").unwrap());
     // The test itself needs 127.0.0.1.
-    net.monitor
-        .ip("neigh replace 0.0.0.0 dev lo lladdr 0:0:0:0:0:0 nud permanent");
+    net.monitor.ip("neigh replace 0.0.0.0 dev lo lladdr 0:0:0:0:0:0 nud permanent");
     for host in 0..1_100 {
         let _ = other.send_to(&[], format!("198.19.{}.{}:9", host / 200, host % 200 + 1));
     }
     let config = "groups: [{name: servers, probe: tcp, port: 80, targets: [198.19.8.0/27]}]";
     let daemon = Daemon::run(&net.monitor, config);
     let is_judged = |scrape: &Scrape| scrape.targets("unknown") + scrape.targets("dead") > 20;
-    assert_eq!(
-        daemon
-            .until("most are judged", WITHIN, is_judged)
-            .changes_to("dead"),
-        0
-    );
+    assert_eq!(daemon.until("most are judged", WITHIN, is_judged).changes_to("dead"), 0);
     daemon.until_logged("the neighbour table of this machine is full");
 }
 
@@ -162,24 +130,14 @@ fn unresolved_neighbours_do_not_fill_the_buffers_of_an_ordinary_user() {
     set_buffer("26624");
     let mut with_raw_sockets = Command::new("/sbin/setpriv");
     with_raw_sockets
-        .args([
-            "--reuid=65534",
-            "--inh-caps=+net_raw",
-            "--ambient-caps=+net_raw",
-        ])
+        .args(["--reuid=65534", "--inh-caps=+net_raw", "--ambient-caps=+net_raw"])
         .arg(heartprobe().get_program());
-    for (program, groups) in [
-        (heartprobe_as_nobody(), "0 65535"),
-        (with_raw_sockets, "1 0"),
-    ] {
+    for (program, groups) in [(heartprobe_as_nobody(), "0 65535"), (with_raw_sockets, "1 0")] {
         let net = flat();
         net.monitor.sysctl("net/ipv4/ping_group_range", groups);
         // Pings wait for 15 s, so that a rate which the emulator can send fills the buffers.
         for family in ["ipv4", "ipv6"] {
-            net.monitor.sysctl(
-                &format!("net/{family}/neigh/{WIRE}/retrans_time_ms"),
-                "5000",
-            );
+            net.monitor.sysctl(&format!("net/{family}/neigh/{WIRE}/retrans_time_ms"), "5000");
         }
         let config = "\
             - {name: live, targets: [198.19.0.0/27, '2001:db8::2']}\n\
@@ -212,32 +170,23 @@ fn vacant_addresses_take_turns_unless_the_kernel_learns_of_them() {
     // As many pings as in five minutes at the later interval.
     let daemon = Daemon::run(&net.monitor, &config("100ms"));
     let rounds = |scrape: &Scrape| scrape.pings("198.18.0.2").unwrap_or(0);
-    daemon.until("the time to boot is over", WITHIN, |scrape| {
-        rounds(scrape) > 130
-    });
+    daemon.until("the time to boot is over", WITHIN, |scrape| rounds(scrape) > 130);
     daemon.configure(&config("3s"));
     daemon.reload_and_wait();
     let before = daemon.scrape();
     let after_rounds = |count| {
-        daemon.until("more rounds", WITHIN, |scrape| {
-            rounds(scrape) >= rounds(&before) + count
-        })
+        daemon.until("more rounds", WITHIN, |scrape| rounds(scrape) >= rounds(&before) + count)
     };
     let pings = |scrape: &Scrape| scrape.sum("heartprobe_target_pings_total", &[]);
     let sent = pings(&after_rounds(3)) - pings(&before);
-    assert!(
-        (10..100).contains(&sent),
-        "{sent} pings to 254 vacant addresses"
-    );
+    assert!((10..100).contains(&sent), "{sent} pings to 254 vacant addresses");
 
     for host in 1..=8 {
         let address = format!("198.18.64.{}", 15 * host);
         net.fleet.ip(&format!("addr add {address}/32 dev {WIRE}"));
         // The new host asks for the monitor's address.
         net.fleet.ip(&format!("neigh flush dev {WIRE}"));
-        let socket = net
-            .fleet
-            .enter(|| std::net::UdpSocket::bind((&*address, 0)).unwrap());
+        let socket = net.fleet.enter(|| std::net::UdpSocket::bind((&*address, 0)).unwrap());
         socket.send_to(&[], "198.18.0.1:9").unwrap();
     }
     assert_eq!(after_rounds(7).targets("up"), 9);

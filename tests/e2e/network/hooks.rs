@@ -113,16 +113,13 @@ fn xdp_stays_attached_without_carrier_and_routes() {
 
     net.fleet.ip(&format!("link set {WIRE} down"));
     net.monitor.ip(&format!("addr flush dev {WIRE}"));
-    daemon.until("the wire is unused", after(4), |scrape| {
-        scrape.engine("receive").is_none()
-    });
+    daemon.until("the wire is unused", after(4), |scrape| scrape.engine("receive").is_none());
     assert_eq!(xdp_program(&net.monitor), Some(program));
     net.fleet.ip(&format!("link set {WIRE} up"));
     daemon.until_logged("no longer used");
     assert_eq!(xdp_program(&net.monitor), Some(program));
 
-    net.monitor
-        .ip(&format!("addr add 198.18.0.1/24 dev {WIRE}"));
+    net.monitor.ip(&format!("addr add 198.18.0.1/24 dev {WIRE}"));
     net.route();
     daemon.until_state(HOST, State::Up);
     assert_eq!(daemon.scrape().changes_to("dead"), 0, "{}", daemon.log());

@@ -65,10 +65,7 @@ fn pings_use_sockets_until_the_neighbour_is_known() {
     require_root!();
     let net = Net::new();
     let targets = [HOSTS, GATEWAYS].concat();
-    let _hosts: Vec<_> = targets
-        .iter()
-        .map(|host| Host::start(&net.fleet, host))
-        .collect();
+    let _hosts: Vec<_> = targets.iter().map(|host| Host::start(&net.fleet, host)).collect();
     net.monitor.ip(&format!("neigh flush dev {WIRE}"));
     let wire = Responder::watch(&net.fleet);
     let daemon = Daemon::run(&net.monitor, &raw_fleet(&targets));
@@ -80,49 +77,29 @@ fn pings_use_sockets_until_the_neighbour_is_known() {
     assert!(!is_raw(&pings[0]), "nobody was known at first");
 
     // Whom nobody answers for is left to the sockets, and the others are not.
-    net.monitor
-        .ip(&format!("neigh del {} dev {WIRE}", GATEWAYS[0]));
+    net.monitor.ip(&format!("neigh del {} dev {WIRE}", GATEWAYS[0]));
     net.fleet.ip(&format!("addr del 198.18.0.2/24 dev {WIRE}"));
     daemon.until_state(GATEWAYS[0], State::Dead);
     net.fleet.ip(&format!("addr add 198.18.0.2/24 dev {WIRE}"));
-    until(
-        &wire,
-        &daemon,
-        &targets,
-        after(12),
-        "all as raw frames again",
-        is_raw,
-    );
+    until(&wire, &daemon, &targets, after(12), "all as raw frames again", is_raw);
 }
 
 /// The gateway gets another Ethernet address, and tells everybody or nobody.
 fn a_new_address_is_followed(is_announced: bool) {
     let net = Net::new();
     let announce = if is_announced { "1" } else { "0" };
-    net.fleet
-        .sysctl(&format!("net/ipv4/conf/{WIRE}/arp_notify"), announce);
-    net.fleet
-        .sysctl(&format!("net/ipv6/conf/{WIRE}/ndisc_notify"), announce);
+    net.fleet.sysctl(&format!("net/ipv4/conf/{WIRE}/arp_notify"), announce);
+    net.fleet.sysctl(&format!("net/ipv6/conf/{WIRE}/ndisc_notify"), announce);
     let _hosts = HOSTS.map(|host| Host::start(&net.fleet, host));
     let wire = Responder::watch(&net.fleet);
     let daemon = Daemon::run(&net.monitor, &raw_fleet(&HOSTS));
     until(&wire, &daemon, &HOSTS, after(8), "as raw frames", is_raw);
 
-    net.fleet
-        .ip(&format!("link set {WIRE} address 02:00:00:00:00:99"));
-    let within = if is_announced {
-        after(1)
-    } else {
-        CHECKED + after(4)
-    };
-    until(
-        &wire,
-        &daemon,
-        &HOSTS,
-        within,
-        "to the new address",
-        |ping| is_raw(ping) && ping.datagram.destination_mac == MAC,
-    );
+    net.fleet.ip(&format!("link set {WIRE} address 02:00:00:00:00:99"));
+    let within = if is_announced { after(1) } else { CHECKED + after(4) };
+    until(&wire, &daemon, &HOSTS, within, "to the new address", |ping| {
+        is_raw(ping) && ping.datagram.destination_mac == MAC
+    });
     for host in HOSTS {
         daemon.until_state(host, State::Up);
     }
@@ -149,8 +126,7 @@ fn host_with_a_replaced_card_is_not_dead() {
     require_root!();
     let net = Net::new();
     for (family, announcement) in [("ipv4", "arp_notify"), ("ipv6", "ndisc_notify")] {
-        net.fleet
-            .sysctl(&format!("net/{family}/conf/{WIRE}/{announcement}"), "0");
+        net.fleet.sysctl(&format!("net/{family}/conf/{WIRE}/{announcement}"), "0");
     }
     let _hosts = GATEWAYS.map(|host| Host::start(&net.fleet, host));
     // Ten seconds until a host is dead.
@@ -159,8 +135,7 @@ fn host_with_a_replaced_card_is_not_dead() {
     for host in GATEWAYS {
         daemon.until_state(host, State::Up);
     }
-    net.fleet
-        .ip(&format!("link set {WIRE} address 02:00:00:00:00:99"));
+    net.fleet.ip(&format!("link set {WIRE} address 02:00:00:00:00:99"));
     for host in GATEWAYS {
         daemon.until_state(host, State::Critical);
     }
@@ -185,18 +160,11 @@ fn better_route_is_used_while_it_exists() {
     until("as raw frames", is_raw);
 
     // A gateway that only the frames tell of.
-    net.monitor.ip(&format!(
-        "neigh add 198.18.0.9 lladdr 02:00:00:00:00:99 dev {WIRE}"
-    ));
-    net.monitor
-        .ip(&format!("route add {}/32 via 198.18.0.9", HOSTS[0]));
-    until("to the better gateway", |ping| {
-        is_raw(ping) && ping.datagram.destination_mac == MAC
-    });
+    net.monitor.ip(&format!("neigh add 198.18.0.9 lladdr 02:00:00:00:00:99 dev {WIRE}"));
+    net.monitor.ip(&format!("route add {}/32 via 198.18.0.9", HOSTS[0]));
+    until("to the better gateway", |ping| is_raw(ping) && ping.datagram.destination_mac == MAC);
     net.monitor.ip(&format!("route del {}/32", HOSTS[0]));
-    until("to the first again", |ping| {
-        is_raw(ping) && ping.datagram.destination_mac != MAC
-    });
+    until("to the first again", |ping| is_raw(ping) && ping.datagram.destination_mac != MAC);
     daemon.until_state(HOSTS[0], State::Up);
 }
 
@@ -211,27 +179,12 @@ fn new_targets_follow_earlier_and_later_routes() {
     let until = |target: usize, is_rerouted: bool| {
         let is_so =
             |ping: &Captured| is_raw(ping) && (ping.datagram.destination_mac == MAC) == is_rerouted;
-        until(
-            &wire,
-            &daemon,
-            &[targets[target]],
-            after(8),
-            "by its route",
-            is_so,
-        );
+        until(&wire, &daemon, &[targets[target]], after(8), "by its route", is_so);
     };
-    net.monitor.ip(&format!(
-        "neigh add 198.18.0.9 lladdr 02:00:00:00:00:99 dev {WIRE}"
-    ));
-    net.monitor
-        .ip(&format!("nexthop add id 9 via 198.18.0.9 dev {WIRE}"));
+    net.monitor.ip(&format!("neigh add 198.18.0.9 lladdr 02:00:00:00:00:99 dev {WIRE}"));
+    net.monitor.ip(&format!("nexthop add id 9 via 198.18.0.9 dev {WIRE}"));
     // The end of IPv6's duplicate address detection would have all routes read anyway.
-    let is_settled = || {
-        net.monitor
-            .ip("addr show tentative")
-            .is_empty()
-            .then_some(())
-    };
+    let is_settled = || net.monitor.ip("addr show tentative").is_empty().then_some(());
     poll(after(20), is_settled).expect("the addresses are unique");
     daemon.until_state(targets[0], State::Up);
     daemon.holds(targets[0], State::Up, 2);
@@ -272,11 +225,8 @@ fn targets_of_another_routing_table_use_sockets() {
     until(&wire, &daemon, &targets, after(8), "as raw frames", is_raw);
 
     // Neither the first nor the last target of their route in the main table.
-    net.monitor.ip(&format!(
-        "neigh add 198.18.0.9 lladdr 02:00:00:00:00:99 dev {WIRE}"
-    ));
-    net.monitor
-        .ip("route add 198.19.0.2/32 via 198.18.0.9 table 52");
+    net.monitor.ip(&format!("neigh add 198.18.0.9 lladdr 02:00:00:00:00:99 dev {WIRE}"));
+    net.monitor.ip("route add 198.19.0.2/32 via 198.18.0.9 table 52");
     net.monitor.ip("rule add lookup 52");
     let pings = until_only_sockets(&wire, &daemon, targets[1]);
     assert_eq!(pings[3].datagram.destination_mac, MAC);
@@ -285,14 +235,7 @@ fn targets_of_another_routing_table_use_sockets() {
     daemon.logged_once("policy routing or IPsec may send them another way");
 
     net.monitor.ip("rule del lookup 52");
-    until(
-        &wire,
-        &daemon,
-        &targets,
-        after(8),
-        "without the rule",
-        is_raw,
-    );
+    until(&wire, &daemon, &targets, after(8), "without the rule", is_raw);
 }
 
 #[test]
@@ -304,21 +247,13 @@ fn no_ping_bypasses_an_ipsec_policy() {
     let _hosts = targets.map(|host| Host::start(&net.fleet, host));
     // Without a key exchange, the kernel sends nothing for these policies.
     let policy = |change: &str, host: &str, rest: &str| {
-        net.monitor
-            .ip(&format!("xfrm policy {change} dst {host} dir out {rest}"));
+        net.monitor.ip(&format!("xfrm policy {change} dst {host} dir out {rest}"));
     };
     policy("add", protected[0], "tmpl proto esp mode transport");
     policy("add", plain, "action allow");
     let wire = Responder::watch(&net.fleet);
     let daemon = Daemon::run(&net.monitor, &raw_fleet(&targets));
-    until(
-        &wire,
-        &daemon,
-        &targets[1..],
-        after(8),
-        "as raw frames",
-        is_raw,
-    );
+    until(&wire, &daemon, &targets[1..], after(8), "as raw frames", is_raw);
     daemon.holds(plain, State::Up, 4);
     let is_protected = |ping: &Captured| ping.datagram.destination.ip().to_string() == protected[0];
     assert!(!wire.pings(0, Duration::ZERO).iter().any(is_protected));
@@ -326,14 +261,7 @@ fn no_ping_bypasses_an_ipsec_policy() {
     policy("add", protected[1], "action block");
     daemon.until_state(protected[1], State::Unknown);
     policy("delete", protected[0], "");
-    until(
-        &wire,
-        &daemon,
-        &targets[..1],
-        after(8),
-        "unprotected",
-        is_raw,
-    );
+    until(&wire, &daemon, &targets[..1], after(8), "unprotected", is_raw);
 }
 
 #[test]
@@ -346,23 +274,15 @@ fn source_address_matches_the_choice_of_the_kernel() {
     until(&wire, &daemon, &HOSTS, after(8), "as raw frames", is_raw);
 
     net.monitor.ip("addr add 198.18.9.9/32 dev lo");
-    net.monitor
-        .ip("route change 198.19.0.0/16 via 198.18.0.2 src 198.18.9.9");
+    net.monitor.ip("route change 198.19.0.0/16 via 198.18.0.2 src 198.18.9.9");
     net.fleet.ip("route add 198.18.9.9/32 via 198.18.0.1");
     net.monitor.ip("addr add 2001:db8::99/128 dev lo nodad");
-    net.monitor
-        .ip("-6 route change 2001:db8:1::/48 via 2001:db8::2 src 2001:db8::99");
-    net.fleet
-        .ip("-6 route add 2001:db8::99/128 via 2001:db8::1");
+    net.monitor.ip("-6 route change 2001:db8:1::/48 via 2001:db8::2 src 2001:db8::99");
+    net.fleet.ip("-6 route add 2001:db8::99/128 via 2001:db8::1");
     let sources = ["198.18.9.9", "2001:db8::99"].map(|source| source.parse().ok());
-    until(
-        &wire,
-        &daemon,
-        &HOSTS,
-        after(8),
-        "from the new source",
-        |ping| is_raw(ping) && sources.contains(&Some(ping.datagram.source.ip())),
-    );
+    until(&wire, &daemon, &HOSTS, after(8), "from the new source", |ping| {
+        is_raw(ping) && sources.contains(&Some(ping.datagram.source.ip()))
+    });
     for host in HOSTS {
         daemon.until_state(host, State::Up);
     }
@@ -374,9 +294,7 @@ fn ipv4_route_may_have_an_ipv6_gateway() {
     let net = Net::new();
     let host = &HOSTS[..1];
     let _host = Host::start(&net.fleet, host[0]);
-    net.monitor.ip(&format!(
-        "route replace 198.19.0.0/16 via inet6 2001:db8::2 dev {WIRE}"
-    ));
+    net.monitor.ip(&format!("route replace 198.19.0.0/16 via inet6 2001:db8::2 dev {WIRE}"));
     let wire = Responder::watch(&net.fleet);
     let daemon = Daemon::run(&net.monitor, &raw_fleet(host));
     until(&wire, &daemon, host, after(8), "as raw frames", is_raw);
@@ -388,11 +306,8 @@ fn each_target_uses_one_path_of_a_multipath_route() {
     require_root!();
     let net = Net::new();
     let wire = Responder::watch(&net.fleet);
-    net.monitor.ip(&format!(
-        "neigh add 198.18.0.9 lladdr 02:00:00:00:00:99 dev {WIRE}"
-    ));
-    net.monitor
-        .ip("route replace 198.19.0.0/16 nexthop via 198.18.0.2 nexthop via 198.18.0.9");
+    net.monitor.ip(&format!("neigh add 198.18.0.9 lladdr 02:00:00:00:00:99 dev {WIRE}"));
+    net.monitor.ip("route replace 198.19.0.0/16 nexthop via 198.18.0.2 nexthop via 198.18.0.9");
     let targets: Vec<_> = (1..=16).map(|host| format!("198.19.0.{host}")).collect();
     let targets: Vec<_> = targets.iter().map(String::as_str).collect();
     let daemon = Daemon::run(&net.monitor, &raw_fleet(&targets));

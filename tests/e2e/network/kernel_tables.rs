@@ -14,16 +14,9 @@ use heartprobe_tests::{
 fn check_config(net: &Net, mut program: Command, config: &str) -> String {
     let file = tempfile::NamedTempFile::new().expect("room for a file");
     fs::write(file.path(), config).expect("room for a file");
-    program
-        .args(["check-config", "--config.file"])
-        .arg(file.path());
+    program.args(["check-config", "--config.file"]).arg(file.path());
     let mut process = Process::start(&net.monitor, &mut program);
-    assert_eq!(
-        process.exit(30 * SLACK).code(),
-        Some(0),
-        "{}",
-        process.stderr()
-    );
+    assert_eq!(process.exit(30 * SLACK).code(), Some(0), "{}", process.stderr());
     process.stdout()
 }
 
@@ -36,19 +29,13 @@ fn small_conntrack_table_is_named() {
     let with_limit = || {
         let mount = "mount --bind \"$0\" /proc/sys/net/netfilter/nf_conntrack_max && exec \"$@\"";
         let mut program = Command::new("unshare");
-        program
-            .args(["--mount", "sh", "-c", mount])
-            .arg(limit.path());
+        program.args(["--mount", "sh", "-c", mount]).arg(limit.path());
         program.arg(heartprobe().get_program());
         program
     };
-    let config = format!(
-        "engine: socket\nsource_ports: 4\n{}",
-        fleet(&["198.18.64.0/25"])
-    );
+    let config = format!("engine: socket\nsource_ports: 4\n{}", fleet(&["198.18.64.0/25"]));
     // Loads the module, and tracks nothing yet.
-    net.fleet
-        .run("nft", &["table ip t { chain c { ct state new accept; }; }"]);
+    net.fleet.run("nft", &["table ip t { chain c { ct state new accept; }; }"]);
     let said = check_config(&net, with_limit(), &config);
     assert!(!said.contains("conntrack"), "{said}");
 
@@ -82,14 +69,10 @@ fn small_neighbour_table_is_named() {
     let said = check_config(&net, heartprobe(), &config);
     assert!(!said.contains("neighbour"), "behind a router: {said}");
 
-    net.monitor
-        .ip(&format!("route replace 2001:db8:3::/64 dev {WIRE}"));
+    net.monitor.ip(&format!("route replace 2001:db8:3::/64 dev {WIRE}"));
     let warning = format!("on this machine's own links, and the neighbour table holds {limit}");
     let said = check_config(&net, heartprobe(), &config);
-    assert!(
-        said.contains(&warning) && said.contains("net.ipv6.neigh"),
-        "{said}"
-    );
+    assert!(said.contains(&warning) && said.contains("net.ipv6.neigh"), "{said}");
     // Half a million targets on some machines.
     Daemon::run_measured(heartprobe(), true, folder(), &net.monitor, &config).logged_once(&warning);
 }

@@ -49,20 +49,10 @@ fn assert_no_ping_is_missed(daemon: &Daemon<'_>, engine: &str) {
         let pongs = "heartprobe_target_pongs_total";
         count(scrape, pongs) >= count(&before, pongs) + 50
     });
-    assert_eq!(
-        after.sum("heartprobe_engine_info", &[("transmit", engine)]),
-        1
-    );
+    assert_eq!(after.sum("heartprobe_engine_info", &[("transmit", engine)]), 1);
     let missed = "heartprobe_pings_missed_total";
-    assert!(
-        count(&after, missed) - count(&before, missed) < 14,
-        "{}",
-        daemon.log()
-    );
-    assert_eq!(
-        daemon.lines_with("the pings from sockets between them"),
-        [""; 0]
-    );
+    assert!(count(&after, missed) - count(&before, missed) < 14, "{}", daemon.log());
+    assert_eq!(daemon.lines_with("the pings from sockets between them"), [""; 0]);
 }
 
 #[test]
@@ -81,12 +71,7 @@ fn fleet_behind_a_bond_is_probed() {
     ] {
         net.monitor.ip(change);
     }
-    let is_up = || {
-        net.monitor
-            .ip("link show bond7")
-            .contains("state UP")
-            .then_some(())
-    };
+    let is_up = || net.monitor.ip("link show bond7").contains("state UP").then_some(());
     poll(WITHIN, is_up).expect("the bond comes up");
     let _reflector = start(&net, "reflect");
     let daemon = Daemon::run(&net.monitor, &format!("engine: af-xdp\n{}", config("tc")));
@@ -138,9 +123,8 @@ fn lossy_line_is_measured_and_changes_no_verdict() {
         ["pings", "pongs"].map(|what| scrape.sum(&format!("heartprobe_target_{what}_total"), &[]))
     };
     let [pings, pongs] = counts(&daemon.scrape());
-    let scrape = daemon.until("500 more pings", 2 * WITHIN, |scrape| {
-        counts(scrape)[0] >= pings + 500
-    });
+    let scrape =
+        daemon.until("500 more pings", 2 * WITHIN, |scrape| counts(scrape)[0] >= pings + 500);
     let [more_pings, more_pongs] = counts(&scrape);
     let lost = 1.0 - (more_pongs - pongs) as f64 / (more_pings - pings) as f64;
     assert!((0.1..0.4).contains(&lost), "{lost} lost\n{}", daemon.log());

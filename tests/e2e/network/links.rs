@@ -24,16 +24,13 @@ const OTHER: &str = "198.19.2.1";
 /// Adds the link `wan2`, on which the monitor is 198.18.2.1 and the fleet's router 198.18.2.2.
 fn plug_second_link(net: &Net) {
     let fleet = net.fleet.name();
-    net.monitor.ip(&format!(
-        "link add wan2 type veth peer name wan2 netns {fleet}"
-    ));
+    net.monitor.ip(&format!("link add wan2 type veth peer name wan2 netns {fleet}"));
     for (side, host) in [(&net.monitor, 1), (&net.fleet, 2)] {
         side.ip(&format!("addr add 198.18.2.{host}/24 dev wan2"));
         side.ip("link set wan2 up");
     }
     for interface in ["all", "wan2"] {
-        net.monitor
-            .sysctl(&format!("net/ipv4/conf/{interface}/rp_filter"), "0");
+        net.monitor.sysctl(&format!("net/ipv4/conf/{interface}/rp_filter"), "0");
     }
 }
 
@@ -44,29 +41,18 @@ fn timing(daemon: &Daemon<'_>) -> String {
 #[test]
 fn second_uplink_stays_watched_when_the_first_loses_its_carrier() {
     require_root!();
-    let ways = [
-        ("from 198.18.2.1", "source_address: 198.18.2.1,"),
-        ("to 198.19.2.0/24", ""),
-    ];
+    let ways = [("from 198.18.2.1", "source_address: 198.18.2.1,"), ("to 198.19.2.0/24", "")];
     for (selector, keys) in ways {
         let net = Net::new();
         plug_second_link(&net);
-        net.monitor
-            .ip("route add 198.19.0.0/16 via 198.18.2.2 table 2");
+        net.monitor.ip("route add 198.19.0.0/16 via 198.18.2.2 table 2");
         net.monitor.ip(&format!("rule add {selector} lookup 2"));
         let [_first, second] = [HOST, OTHER].map(|host| Host::start(&net.fleet, host));
-        let config = format!(
-            "{}  - {{name: second, {keys} targets: [{OTHER}]}}\n",
-            fleet(&[HOST])
-        );
+        let config = format!("{}  - {{name: second, {keys} targets: [{OTHER}]}}\n", fleet(&[HOST]));
         let daemon = Daemon::run(&net.monitor, &config);
         daemon.until_state(HOST, State::Up);
         daemon.until_state(OTHER, State::Up);
-        assert!(
-            timing(&daemon).contains("by sockets on wan2"),
-            "{}",
-            daemon.log()
-        );
+        assert!(timing(&daemon).contains("by sockets on wan2"), "{}", daemon.log());
 
         // The host dies first, so that no reply can prove its link.
         second.now(silent());
@@ -86,10 +72,7 @@ fn interface_that_is_recreated_three_times_kills_no_service() {
     let net = Net::new();
     let _host = Host::start(&net.fleet, HOST);
     let services = "session_timeout: 2s, services: [web], late_after:";
-    let daemon = Daemon::run(
-        &net.monitor,
-        &fleet(&[HOST]).replace("late_after:", services),
-    );
+    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]).replace("late_after:", services));
     let _sender = Service::of(HOST, "web").start(&net.fleet);
     for _ in 0..3 {
         daemon.until_service(HOST, "web", State::Up, after(20));
@@ -100,15 +83,9 @@ fn interface_that_is_recreated_three_times_kills_no_service() {
         daemon.until_service(HOST, "web", State::Unknown, after(12));
         let errors = |scrape: &Scrape| scrape.sum("heartprobe_send_errors_total", &[]);
         let before = errors(&daemon.scrape());
-        let scrape = daemon.until("a session has passed", after(10), |scrape| {
-            errors(scrape) >= before + 8
-        });
-        assert_eq!(
-            scrape.service_state(HOST, "web"),
-            Some(State::Unknown),
-            "{}",
-            daemon.log()
-        );
+        let scrape =
+            daemon.until("a session has passed", after(10), |scrape| errors(scrape) >= before + 8);
+        assert_eq!(scrape.service_state(HOST, "web"), Some(State::Unknown), "{}", daemon.log());
         net.plug();
     }
 }
@@ -140,10 +117,7 @@ fn frames_of_an_unknown_protocol_excuse_no_missed_ping() {
         net.monitor.run("ethtool", &["-K", WIRE, "gro", gro]);
         let (host, daemon) = Host::watched(&net, HOST, &format!("xdp: {xdp}\n{}", fleet(&[HOST])));
         daemon.until("the hook is in use", after(40), |scrape| {
-            xdp == "off"
-                || scrape
-                    .engine("receive")
-                    .is_some_and(|hook| hook.ends_with(xdp))
+            xdp == "off" || scrape.engine("receive").is_some_and(|hook| hook.ends_with(xdp))
         });
         let frames = Frames::open(&net.fleet);
         let stray = [&[0xff; 6][..], &[2, 0, 0, 0, 0, 9], &[0x88, 0xe1], &[0; 46]].concat();
@@ -155,11 +129,7 @@ fn frames_of_an_unknown_protocol_excuse_no_missed_ping() {
         host.now(silent());
         let scrape = daemon.until_state(HOST, State::Dead);
         assert_eq!(scrape.changes_to("unknown"), 0, "{}", daemon.log());
-        assert!(
-            daemon.lines_with("loses frames").is_empty(),
-            "{}",
-            daemon.log()
-        );
+        assert!(daemon.lines_with("loses frames").is_empty(), "{}", daemon.log());
     }
 }
 
@@ -178,9 +148,8 @@ fn replies_from_the_monitors_own_address_do_not_end_native_xdp() {
     );
     let daemon = Daemon::run(&net.monitor, &config);
     let flood = Flood::start(&net, &[Junk::ForgedPongs]);
-    let scrape = daemon.until("native XDP", Duration::from_mins(1), |_| {
-        xdp_mode(&net.monitor).is_some()
-    });
+    let scrape =
+        daemon.until("native XDP", Duration::from_mins(1), |_| xdp_mode(&net.monitor).is_some());
     drop(flood);
     // The monitor decides after three checks, two seconds apart, and 100 replies.
     let enough = scrape.pongs(own).unwrap() + 600;
@@ -197,13 +166,8 @@ fn timing_is_reported_if_all_groups_have_a_source_interface() {
     let keys = format!("source_interface: {WIRE}, late_after:");
     let (_host, daemon) = Host::watched(&net, HOST, &fleet(&[HOST]).replace("late_after:", &keys));
     daemon.until_logged("replies are timed by sockets: only `source_interface`");
-    let scrape = daemon.until("the engine is known", after(4), |scrape| {
-        scrape.engine("receive").is_some()
-    });
+    let scrape =
+        daemon.until("the engine is known", after(4), |scrape| scrape.engine("receive").is_some());
     assert_eq!(scrape.engine("receive"), Some("socket"));
-    assert!(
-        timing(&daemon).contains("timed by sockets on hp0"),
-        "{}",
-        timing(&daemon)
-    );
+    assert!(timing(&daemon).contains("timed by sockets on hp0"), "{}", timing(&daemon));
 }

@@ -19,8 +19,7 @@ const PAIRS: u64 = 1_000;
 
 /// Merges what arrives on the monitor's wire within 2 ms.
 fn merge_by(net: &Net, feature: &str) {
-    net.monitor
-        .run("ethtool", &["-K", WIRE, "gro", "on", feature, "on"]);
+    net.monitor.run("ethtool", &["-K", WIRE, "gro", "on", feature, "on"]);
     // Otherwise a veth bypasses GRO.
     net.fleet.run("ethtool", &["-K", WIRE, "tso", "off"]);
     let hold = format!(
@@ -33,10 +32,7 @@ fn merge_by(net: &Net, feature: &str) {
 fn datagrams_read(net: &Net) -> u64 {
     let read = || std::fs::read_to_string("/proc/thread-self/net/snmp");
     let text = net.monitor.enter(read).unwrap();
-    let line = text
-        .lines()
-        .rfind(|line| line.starts_with("Udp: "))
-        .unwrap();
+    let line = text.lines().rfind(|line| line.starts_with("Udp: ")).unwrap();
     line.split_whitespace().nth(1).unwrap().parse().unwrap()
 }
 

@@ -34,21 +34,15 @@ fn removed_interface_causes_no_false_verdict() {
     let gone = daemon.until("ten pings could not be sent", after(10), |scrape| {
         scrape.sum("heartprobe_send_errors_total", &[]) >= 10
     });
-    assert_eq!(
-        gone.changes_to("dead"),
-        0,
-        "a ping that was not sent is not missed"
-    );
+    assert_eq!(gone.changes_to("dead"), 0, "a ping that was not sent is not missed");
     daemon.logged_once("hp0: gone");
 
     net.plug();
     for host in [HOST, "2001:db8:1::1"] {
         daemon.until_state(host, State::Up);
     }
-    poll(after(4), || {
-        (programs_on_wire(&net.monitor) == 2).then_some(())
-    })
-    .unwrap_or_else(|| panic!("eBPF is not attached again\n{}", daemon.log()));
+    poll(after(4), || (programs_on_wire(&net.monitor) == 2).then_some(()))
+        .unwrap_or_else(|| panic!("eBPF is not attached again\n{}", daemon.log()));
     daemon.holds(HOST, State::Up, 3);
 }
 
@@ -167,25 +161,16 @@ fn host_that_rejects_pings_is_a_zombie_and_logged_once() {
     assert_eq!(daemon.scrape().changes_to("dead"), 0, "{}", daemon.log());
     // One line for all of them: a firewall before a thousand hosts is one piece of news.
     let said = daemon.logged_once("are rejected");
-    assert!(
-        closed.iter().any(|target| said.contains(target)),
-        "{said:?}"
-    );
+    assert!(closed.iter().any(|target| said.contains(target)), "{said:?}");
     let scrape = daemon.holds(HOST, State::Up, 3);
-    let rejections = scrape.sum(
-        "heartprobe_rejections_total",
-        &[("reason", "port-unreachable")],
-    );
+    let rejections = scrape.sum("heartprobe_rejections_total", &[("reason", "port-unreachable")]);
     assert!(rejections >= 16, "{rejections}");
     let unsent = scrape.count("heartprobe_pings_unsent_total", &[]);
     assert_eq!(unsent, Some(0), "another host's rejection stops no ping");
 
     // Now one is switched off.
-    net.fleet
-        .ip("route add blackhole 198.19.0.2/32 table local");
-    daemon.until("it is dead", SLACK * 4, |scrape| {
-        scrape.state(closed[0]) == Some(State::Dead)
-    });
+    net.fleet.ip("route add blackhole 198.19.0.2/32 table local");
+    daemon.until("it is dead", SLACK * 4, |scrape| scrape.state(closed[0]) == Some(State::Dead));
 }
 
 /// Its kernel sends about one error a second, however many targets it is.
@@ -218,10 +203,7 @@ fn router_that_rejects_pings_is_named_in_the_reason() {
     let daemon = Daemon::run(&net.monitor, &fleet(&["198.18.32.1"]));
     daemon.until_state("198.18.32.1", State::Dead);
     let said = daemon.until_logged("critical -> dead");
-    assert!(
-        said.contains("ICMP error from 198.18.0.2: host unreachable"),
-        "{said}"
-    );
+    assert!(said.contains("ICMP error from 198.18.0.2: host unreachable"), "{said}");
 }
 
 #[test]
@@ -233,9 +215,7 @@ fn unreachable_neighbour_is_not_blamed_on_the_monitor() {
     let patient = fleet(&targets).replace("interval:", "dead_after: 20, interval:");
     let daemon = Daemon::run(&net.monitor, &patient);
     for target in targets {
-        daemon.until("it is dead", after(20), |scrape| {
-            scrape.state(target) == Some(State::Dead)
-        });
+        daemon.until("it is dead", after(20), |scrape| scrape.state(target) == Some(State::Dead));
         let said = daemon.until_logged(&format!("{target}: critical -> dead"));
         assert!(said.contains("does not answer ARP"), "{said}");
     }
@@ -263,12 +243,7 @@ fn full_queue_is_logged_once_and_causes_no_false_verdict() {
     });
     for state in ["critical", "dead"] {
         let of_host = [("group", "test"), ("state", state)];
-        assert_eq!(
-            scrape.sum("heartprobe_state_changes_total", &of_host),
-            0,
-            "{}",
-            daemon.log()
-        );
+        assert_eq!(scrape.sum("heartprobe_state_changes_total", &of_host), 0, "{}", daemon.log());
     }
     daemon.logged_once("queue is full");
 
@@ -340,8 +315,7 @@ fn netlink_state_is_read_again_after_an_overflow() {
     };
     let lines: String = (0..40_000).map(change).collect();
     fs::write(changes.path(), lines).expect("the file is ours");
-    net.monitor
-        .ip(&format!("-batch {}", changes.path().display()));
+    net.monitor.ip(&format!("-batch {}", changes.path().display()));
     net.fleet.ip(&format!("link set {WIRE} down"));
     daemon.signal(Signal::CONT);
     daemon.until_state(HOST, State::Unknown);

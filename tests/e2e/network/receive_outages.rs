@@ -38,12 +38,7 @@ fn paused_monitor_ends_no_session() {
     let scrape = daemon.until("it judges again", after(4), |scrape| {
         scrape.service_state(HOST, "web") != Some(State::Up)
     });
-    assert_eq!(
-        scrape.service_state(HOST, "web"),
-        Some(State::Unknown),
-        "{}",
-        daemon.log()
-    );
+    assert_eq!(scrape.service_state(HOST, "web"), Some(State::Unknown), "{}", daemon.log());
     sender.resume();
     daemon.until_service(HOST, "web", State::Up, after(4));
     assert_eq!(daemon.scrape().changes_to("zombie"), 0);
@@ -54,10 +49,7 @@ fn flapping_uplink_causes_no_false_verdict() {
     require_root!();
     let net = Net::new();
     let hosts: Vec<String> = (1..=20).map(|host| format!("198.19.0.{host}")).collect();
-    let _hosts: Vec<_> = hosts
-        .iter()
-        .map(|host| Host::start(&net.fleet, host))
-        .collect();
+    let _hosts: Vec<_> = hosts.iter().map(|host| Host::start(&net.fleet, host)).collect();
     let targets: Vec<&str> = hosts.iter().map(String::as_str).collect();
     let daemon = Daemon::run(&net.monitor, &fleet(&targets));
     for host in &targets {
@@ -142,10 +134,7 @@ fn monitor_without_xdp_reports_lost_pongs() {
     });
     assert!(overflowed.is_some(), "no buffer ran over\n{}", daemon.log());
     daemon.until("it is unfit", after(4), |scrape| {
-        scrape.metric(
-            "heartprobe_monitor_unfit",
-            &[("reason", "receive-overflow")],
-        ) == Some(1.0)
+        scrape.metric("heartprobe_monitor_unfit", &[("reason", "receive-overflow")]) == Some(1.0)
             && scrape.metric("heartprobe_monitor_fit", &[]) == Some(0.0)
     });
     daemon.until_logged("pongs may have been lost");
@@ -157,10 +146,8 @@ fn monitor_without_xdp_reports_lost_pongs() {
 /// Adds a second link, by which the fleet sends everything to the monitor, and returns its name.
 fn return_link(net: &Net) -> &'static str {
     let back = "back";
-    net.monitor.ip(&format!(
-        "link add {back} type veth peer name {back} netns {}",
-        net.fleet.name()
-    ));
+    net.monitor
+        .ip(&format!("link add {back} type veth peer name {back} netns {}", net.fleet.name()));
     for side in [&net.monitor, &net.fleet] {
         side.ip(&format!("link set {back} up"));
     }
@@ -256,9 +243,8 @@ fn pong_that_the_card_drops_is_not_missed_and_hides_no_death() {
         set_counter(&file, lost);
         Vec::new()
     }));
-    let scrape = daemon.until("it is dead", after(24), |scrape| {
-        scrape.state(HOST) == Some(State::Dead)
-    });
+    let scrape =
+        daemon.until("it is dead", after(24), |scrape| scrape.state(HOST) == Some(State::Dead));
     assert_eq!(scrape.sum("heartprobe_pings_unsent_total", &[]), 1);
     assert_eq!(scrape.changes_to("unknown"), 0, "{}", daemon.log());
 }
@@ -300,12 +286,7 @@ fn overloaded_monitor_reads_all_pongs_that_it_asks_for() {
     let net = Net::new();
     let reflect = ["reflect", "--xdp", WIRE, "--xdp-mode", "generic"];
     let reflector = Process::start(&net.fleet, heartprobe().args(reflect));
-    let answers = || {
-        reflector
-            .stderr()
-            .contains("the kernel answers")
-            .then_some(())
-    };
+    let answers = || reflector.stderr().contains("the kernel answers").then_some(());
     assert!(poll(Duration::from_secs(20), answers).is_some());
     // Far more pings than one prober can send. Each interval adds its own to a turn.
     let daemon = Daemon::run(
@@ -334,8 +315,7 @@ fn late_report_of_a_lost_carrier_makes_nothing_dead() {
             side.ip(&format!("link set {name} up"));
         }
     }
-    net.monitor
-        .ip(&format!("addr add 198.18.0.1/24 dev {WIRE}"));
+    net.monitor.ip(&format!("addr add 198.18.0.1/24 dev {WIRE}"));
     net.fleet.ip(&format!("addr add 198.18.0.2/24 dev {WIRE}"));
     net.route();
     let (pinged, pushed) = ("198.19.0.1", "web-1");
@@ -350,26 +330,15 @@ fn late_report_of_a_lost_carrier_makes_nothing_dead() {
     for _ in 0..3 {
         let until = |state| {
             let is_reached = |scrape: &Scrape| {
-                [pinged, pushed]
-                    .iter()
-                    .all(|host| scrape.state(host) == Some(state))
+                [pinged, pushed].iter().all(|host| scrape.state(host) == Some(state))
             };
-            daemon.until(
-                "both hosts have the state",
-                Duration::from_secs(20),
-                is_reached,
-            )
+            daemon.until("both hosts have the state", Duration::from_secs(20), is_reached)
         };
         until(State::Up);
         // The first change is reported at once, and delays the second.
         net.fleet.ip("link set flap down");
         net.fleet.ip(&format!("link set {WIRE} down"));
-        assert_eq!(
-            until(State::Unknown).changes_to("dead"),
-            0,
-            "{}",
-            daemon.log()
-        );
+        assert_eq!(until(State::Unknown).changes_to("dead"), 0, "{}", daemon.log());
         for name in ["flap", WIRE] {
             net.fleet.ip(&format!("link set {name} up"));
         }

@@ -87,17 +87,8 @@ fn behaviour_of_a_host_can_be_changed() {
 fn responder_answers_for_unassigned_addresses() {
     require_root!();
     let net = Net::new();
-    let responder = Responder::answer(
-        &net.fleet,
-        Wrapping {
-            vlans: Vec::new(),
-            options: true,
-        },
-    );
-    let cases = [
-        ("0.0.0.0:0", "198.18.64.9:4862"),
-        ("[::]:0", "[2001:db8:2::9]:4862"),
-    ];
+    let responder = Responder::answer(&net.fleet, Wrapping { vlans: Vec::new(), options: true });
+    let cases = [("0.0.0.0:0", "198.18.64.9:4862"), ("[::]:0", "[2001:db8:2::9]:4862")];
     for (from, to) in cases {
         let monitor = Monitor::new(&net, from);
         monitor.ping(1, to);

@@ -15,9 +15,7 @@ fn rules() -> String {
 /// Returns what follows this mark in a text, as far as it may be part of a name.
 fn names_after<'a>(text: &'a str, mark: &'a str) -> impl Iterator<Item = &'a str> {
     let is_of_name = |char: char| char.is_ascii_alphanumeric() || char == '_';
-    text.split(mark)
-        .skip(1)
-        .map(move |rest| rest.split(|char| !is_of_name(char)).next().unwrap())
+    text.split(mark).skip(1).map(move |rest| rest.split(|char| !is_of_name(char)).next().unwrap())
 }
 
 /// Runs a program in a folder of `deploy`; panics with what it says if that is not good.
@@ -30,54 +28,33 @@ fn check(program: &str, folder: &str, arguments: &[&str]) {
         .output()
         .unwrap();
     let said = [output.stdout, output.stderr].concat();
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&said)
-    );
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&said));
 }
 
 #[test]
 fn alerts_fire_only_when_they_should() {
     require_programs!("promtool");
-    check(
-        "promtool",
-        "prometheus",
-        &["check", "rules", "heartprobe.rules.yml"],
-    );
-    check(
-        "promtool",
-        "prometheus",
-        &["test", "rules", "heartprobe.rules.test.yml"],
-    );
+    check("promtool", "prometheus", &["check", "rules", "heartprobe.rules.yml"]);
+    check("promtool", "prometheus", &["test", "rules", "heartprobe.rules.test.yml"]);
 }
 
 #[test]
 fn alertmanager_accepts_its_example() {
     require_root!("amtool");
-    check(
-        "amtool",
-        "alertmanager",
-        &["check-config", "alertmanager.yml"],
-    );
+    check("amtool", "alertmanager", &["check-config", "alertmanager.yml"]);
 }
 
 #[test]
 fn only_our_watchdog_feeds_the_switch() {
     require_root!("amtool");
-    for (label, receiver) in [
-        ("watchdog=heartprobe", "dead-mans-switch"),
-        ("prometheus=k8s", "nobody"),
-    ] {
+    for (label, receiver) in
+        [("watchdog=heartprobe", "dead-mans-switch"), ("prometheus=k8s", "nobody")]
+    {
         let arguments = format!(
             "config routes test --config.file=alertmanager.yml --verify.receivers={receiver} \
              alertname=Watchdog severity=none {label}"
         );
-        check(
-            "amtool",
-            "alertmanager",
-            &arguments.split(' ').collect::<Vec<_>>(),
-        );
+        check("amtool", "alertmanager", &arguments.split(' ').collect::<Vec<_>>());
     }
 }
 
@@ -88,9 +65,8 @@ fn every_alert_has_a_test_and_a_runbook() {
     assert!(alerts.len() > 20, "{alerts:?}");
 
     let tests = read("deploy/prometheus/heartprobe.rules.test.yml");
-    let tested: BTreeSet<_> = names_after(&tests, "alertname=\"")
-        .chain(names_after(&tests, "alertname: "))
-        .collect();
+    let tested: BTreeSet<_> =
+        names_after(&tests, "alertname=\"").chain(names_after(&tests, "alertname: ")).collect();
     assert_eq!(tested, alerts.iter().copied().collect());
 
     let runbooks = read("docs/runbooks.md");
@@ -140,9 +116,6 @@ fn every_metric_and_label_in_a_rule_is_documented() {
     for label in labels(&rules) {
         // These are Prometheus' own.
         let is_known = ["instance", "job", "le"].contains(&label);
-        assert!(
-            is_known || documentation.contains(&format!("`{label}`")),
-            "{label}"
-        );
+        assert!(is_known || documentation.contains(&format!("`{label}`")), "{label}");
     }
 }

@@ -76,10 +76,8 @@ backend web
     config.extend(HOSTS.map(server));
     let file = folder.join("haproxy.cfg");
     fs::write(&file, config).unwrap();
-    let process = Process::start(
-        &net.monitor,
-        Command::new("haproxy").arg("-db").arg("-f").arg(file),
-    );
+    let process =
+        Process::start(&net.monitor, Command::new("haproxy").arg("-db").arg("-f").arg(file));
     until_listening(&net.monitor, FRONT, &process);
     process
 }
@@ -138,10 +136,7 @@ http {{
     );
     let file = folder.join("nginx.conf");
     fs::write(&file, config).unwrap();
-    poll(after(4), || {
-        folder.join("upstreams.conf").exists().then_some(())
-    })
-    .unwrap();
+    poll(after(4), || folder.join("upstreams.conf").exists().then_some(())).unwrap();
     let mut command = Command::new("nginx");
     command.arg("-c").arg(file).arg("-p").arg(folder);
     let process = Process::start(&net.monitor, &mut command).with_children();
@@ -173,14 +168,8 @@ fn requests_go_only_where_they_are_served(
     machines[0].die();
     let death = Instant::now();
     client.until_served_by(&HOSTS[1..]);
-    let failed = client
-        .since(death)
-        .into_iter()
-        .filter(|answer| answer.page.is_err());
-    let last = failed
-        .map(|answer| answer.at - death)
-        .max()
-        .unwrap_or_default();
+    let failed = client.since(death).into_iter().filter(|answer| answer.page.is_err());
+    let last = failed.map(|answer| answer.at - death).max().unwrap_or_default();
     assert!(last < after(3) + told, "{last:?}\n{}", daemon.log());
 
     machines[0].recover(&net, HOSTS[0]);
@@ -198,11 +187,8 @@ fn requests_go_only_where_they_are_served(
 
     machines[1].beats = Some(Service::of(HOSTS[1], "web").start(&net.fleet));
     client.until_served_by(&HOSTS);
-    let failed: Vec<_> = client
-        .since(fell_silent)
-        .into_iter()
-        .filter(|answer| answer.page.is_err())
-        .collect();
+    let failed: Vec<_> =
+        client.since(fell_silent).into_iter().filter(|answer| answer.page.is_err()).collect();
     assert!(failed.is_empty(), "{failed:?}\n{}", balancer.stderr());
 
     for (machine, serving) in machines.iter_mut().zip([&HOSTS[1..], &HOSTS[1..], &HOSTS]) {
@@ -228,10 +214,7 @@ fn haproxy_agent_check_selects_healthy_servers() {
 fn mistyped_agent_send_is_logged() {
     require_root!("haproxy");
     let (net, folder) = (Net::new(), folder());
-    let daemon = Daemon::run(
-        &net.monitor,
-        &config("agent_check: {listen: '127.0.0.1:9863'}"),
-    );
+    let daemon = Daemon::run(&net.monitor, &config("agent_check: {listen: '127.0.0.1:9863'}"));
     daemon.until_logged("listening on 127.0.0.1:9863");
     let check = "agent-check agent-addr 127.0.0.1 agent-port 9863 agent-inter 200ms";
     for (send, name, warning) in [
@@ -272,20 +255,14 @@ fn haproxy_keeps_the_states_that_an_operator_has_set() {
     };
     let set =
         |host: usize, state: &str| ask(&format!("set server web/{} state {state}", HOSTS[host]));
-    let action = format!(
-        "at_most: 100%, repeat: 1s, haproxy: {{socket: {}}}",
-        socket.display()
-    );
+    let action = format!("at_most: 100%, repeat: 1s, haproxy: {{socket: {}}}", socket.display());
     let daemon = Daemon::run(&net.monitor, &config(&action));
     // In `srv_admin_state`, 0 is ready, 1 maint and 8 drain.
     let until = |daemon: &Daemon<'_>, active, expected: [&str; 3]| {
         daemon.until("HAProxy has the states", after(40), |scrape| {
             let count = |name| scrape.count(name, &[("rule", "drain")]);
             let listing = ask("show servers state web");
-            let states = listing
-                .lines()
-                .skip(2)
-                .filter_map(|row| row.split(' ').nth(6));
+            let states = listing.lines().skip(2).filter_map(|row| row.split(' ').nth(6));
             count("heartprobe_action_active") == Some(active)
                 && count("heartprobe_action_waiting") == Some(0)
                 && states.eq(expected)
@@ -355,9 +332,7 @@ fn removed_rule_leaves_no_host_out_of_its_file() {
     until("upstreams.conf", true);
     // It understands the names of all groups, and the upstream of an empty one.
     assert!(
-        fs::read_to_string(path.join("upstreams.conf"))
-            .unwrap()
-            .contains("upstream \"empty\"")
+        fs::read_to_string(path.join("upstreams.conf")).unwrap().contains("upstream \"empty\"")
     );
     nginx(&net, &path);
 
@@ -376,10 +351,8 @@ fn zombie_stays_out_of_the_file_through_a_kill_and_a_rename() {
     let (net, folder) = (Net::new(), folder());
     let file = folder.path().join("up.conf");
     let mut machines = HOSTS.map(|host| Machine::start(&net, host));
-    let action = format!(
-        "file: {{path: {}, template: nginx, values: {{port: 80}}}}",
-        file.display()
-    );
+    let action =
+        format!("file: {{path: {}, template: nginx, values: {{port: 80}}}}", file.display());
     let config = config(&format!("services: [web], {action}")).replace("500ms", "4s");
     let daemon = Daemon::run_in(folder, &net.monitor, &config);
     let has = |text: &str| fs::read_to_string(&file).is_ok_and(|file| file.contains(text));
@@ -440,13 +413,8 @@ groups: [{{name: web, labels: {{port: '{port}'}}, targets: [{}]}}]",
         let mut headers = answer.headers.lines();
         let index = headers.find_map(|line| line.strip_prefix("x-consul-index: "));
         let entries: Vec<Value> = serde_json::from_str(&answer.body).unwrap();
-        let values = entries
-            .iter()
-            .map(|entry| entry.pointer(pointer).unwrap().clone());
-        (
-            index.unwrap().parse::<u64>().unwrap(),
-            values.collect::<Vec<_>>(),
-        )
+        let values = entries.iter().map(|entry| entry.pointer(pointer).unwrap().clone());
+        (index.unwrap().parse::<u64>().unwrap(), values.collect::<Vec<_>>())
     };
     // Traefik reloads only if this list differs.
     let watched = || get("/v1/health/state/any", "/Notes").1[0].clone();
@@ -454,12 +422,8 @@ groups: [{{name: web, labels: {{port: '{port}'}}, targets: [{}]}}]",
     let (index, ports) = get("/v1/catalog/service/web", "/ServicePort");
     assert_eq!(ports, [80; 3]);
     let (later, ports) = thread::scope(|scope| {
-        let blocked = scope.spawn(|| {
-            get(
-                &format!("/v1/health/service/web?index={index}"),
-                "/Service/Port",
-            )
-        });
+        let blocked =
+            scope.spawn(|| get(&format!("/v1/health/service/web?index={index}"), "/Service/Port"));
         daemon.reload(&config(81));
         blocked.join().unwrap()
     });
@@ -470,13 +434,8 @@ groups: [{{name: web, labels: {{port: '{port}'}}, targets: [{}]}}]",
     let all_checks = |query: &str| get(&format!("/v1/health/state/{query}"), "/Status");
     let (index, before) = all_checks("any");
     assert_eq!(before, ["passing"; 3]);
-    let statuses = |query: &str| {
-        get(
-            &format!("/v1/health/service/web{query}"),
-            "/Checks/0/Status",
-        )
-        .1
-    };
+    let statuses =
+        |query: &str| get(&format!("/v1/health/service/web{query}"), "/Checks/0/Status").1;
     hosts[0].now(silent());
     daemon.until_state(HOSTS[0], State::Dead);
     assert_eq!(statuses("?passing"), ["passing"; 2]);
@@ -484,10 +443,7 @@ groups: [{{name: web, labels: {{port: '{port}'}}, targets: [{}]}}]",
     assert!(later > index);
     assert_eq!(after, ["critical", "passing", "passing"]);
     assert_eq!(all_checks("critical").1, ["critical"]);
-    assert_eq!(
-        statuses("?passing=false"),
-        ["critical", "passing", "passing"]
-    );
+    assert_eq!(statuses("?passing=false"), ["critical", "passing", "passing"]);
     hosts[1].now(silent());
     daemon.until_state(HOSTS[1], State::Dead);
     for query in ["", "?passing=1"] {
@@ -501,10 +457,7 @@ fn resolve(net: &Net, group: &str) -> Option<Vec<String>> {
 }
 
 fn resolve_within(net: &Net, group: &str, timeout: Duration) -> Option<Vec<String>> {
-    let socket = net
-        .monitor
-        .enter(|| UdpSocket::bind("127.0.0.1:0"))
-        .unwrap();
+    let socket = net.monitor.enter(|| UdpSocket::bind("127.0.0.1:0")).unwrap();
     socket.set_read_timeout(Some(timeout)).unwrap();
     // One question (RFC 1035, section 4.1): a name in labels, type A, class IN.
     let mut question = b"\0\x07\0\0\0\x01\0\0\0\0\0\0".to_vec();
@@ -529,15 +482,11 @@ fn dns_answers_with_healthy_hosts_and_never_with_none() {
     require_root!();
     let net = Net::new();
     let mut machines = HOSTS.map(|host| Machine::start(&net, host));
-    let daemon = Daemon::run(
-        &net.monitor,
-        &config("dns: {listen: '127.0.0.1:9853', zone: hosts.example}"),
-    );
+    let daemon =
+        Daemon::run(&net.monitor, &config("dns: {listen: '127.0.0.1:9853', zone: hosts.example}"));
     let until = |expected: &[&str]| {
-        poll(after(8), || {
-            (resolve(&net, "web")? == expected).then_some(())
-        })
-        .unwrap_or_else(|| panic!("{:?}\n{}", resolve(&net, "web"), daemon.log()));
+        poll(after(8), || (resolve(&net, "web")? == expected).then_some(()))
+            .unwrap_or_else(|| panic!("{:?}\n{}", resolve(&net, "web"), daemon.log()));
     };
     until(&HOSTS);
     machines[0].die();
@@ -617,17 +566,12 @@ fn limit_holds_when_a_rack_dies() {
             && scrape.sum("heartprobe_action_left_alone", &drain) > 0
     });
     assert_eq!(scrape.count("heartprobe_action_active", &drain), Some(1));
-    assert_eq!(
-        scrape.count("heartprobe_action_left_alone", &left_alone),
-        Some(1)
-    );
+    assert_eq!(scrape.count("heartprobe_action_left_alone", &left_alone), Some(1));
 
     // Held: nothing more happens, not even when all recover.
     let hold = |command: &str| {
         let mut actions = heartprobe();
-        let actions = actions
-            .args(["actions", command, "--storage.path"])
-            .arg(&path);
+        let actions = actions.args(["actions", command, "--storage.path"]).arg(&path);
         assert!(actions.status().unwrap().success());
     };
     hold("hold");
@@ -642,10 +586,7 @@ fn limit_holds_when_a_rack_dies() {
     }
     let client = Client::start(&net.monitor, FRONT);
     let started = daemon.until_logged("action drain: start web");
-    let served: Vec<_> = HOSTS
-        .into_iter()
-        .filter(|host| !started.contains(host))
-        .collect();
+    let served: Vec<_> = HOSTS.into_iter().filter(|host| !started.contains(host)).collect();
     client.until_served_by(&served);
     hold("resume");
     client.until_served_by(&HOSTS);

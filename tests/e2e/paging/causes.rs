@@ -28,10 +28,7 @@ const GROUPS: &str = "groups:
 ";
 
 fn start<'net>(net: &'net Net, actions: &str) -> Daemon<'net> {
-    let daemon = Daemon::run(
-        &net.monitor,
-        &format!("{FAST}{GROUPS}actions: [{actions}]\n"),
-    );
+    let daemon = Daemon::run(&net.monitor, &format!("{FAST}{GROUPS}actions: [{actions}]\n"));
     daemon.until("all hosts are up", WITHIN, |scrape| {
         let count = |state| scrape.sum("heartprobe_targets", &[("state", state)]);
         count("up") > 0 && count("pending") + count("critical") == 0
@@ -40,8 +37,7 @@ fn start<'net>(net: &'net Net, actions: &str) -> Daemon<'net> {
 }
 
 fn kill(net: &Net, address: &str) {
-    net.fleet
-        .ip(&format!("route add blackhole {address} table local"));
+    net.fleet.ip(&format!("route add blackhole {address} table local"));
 }
 
 #[test]
@@ -88,20 +84,12 @@ fn group_is_named_only_if_the_name_is_ambiguous() {
     kill(&net, "198.19.1.2");
     pager.until(&["start", ": web-1: down since"]);
 
-    let open = until_open(
-        &daemon,
-        &["down target=prod/sql-1", "down target=prod/web-1"],
-    );
+    let open = until_open(&daemon, &["down target=prod/sql-1", "down target=prod/web-1"]);
     assert_eq!(open[0]["facts"]["kind"], "missed");
-    for (command, text) in [
-        ("status", "critical prod/sql-1: down"),
-        ("incidents", " prod/sql-1 "),
-    ] {
+    for (command, text) in [("status", "critical prod/sql-1: down"), ("incidents", " prod/sql-1 ")]
+    {
         let shown = printed(&net.monitor, command);
-        assert!(
-            shown.contains(text) && !shown.contains("prod/web-1"),
-            "{shown}"
-        );
+        assert!(shown.contains(text) && !shown.contains("prod/web-1"), "{shown}");
     }
 
     let browser = Browser::start(&net.monitor);

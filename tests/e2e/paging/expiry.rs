@@ -22,10 +22,8 @@ fn until_affected(monitors: &[Daemon<'_>], count: u64) -> String {
             &format!("{count} targets have the certificate"),
             Duration::from_mins(1),
             |scrape| {
-                let values: Vec<_> = scrape
-                    .all(AFFECTED, KIND)
-                    .map(|sample| sample.value as u64)
-                    .collect();
+                let values: Vec<_> =
+                    scrape.all(AFFECTED, KIND).map(|sample| sample.value as u64).collect();
                 values == [count]
             },
         );
@@ -62,11 +60,7 @@ fn intermediate_certificate_is_one_incident_until_the_last_shard_has_replaced_it
         nginx.tls_group("198.19.0.0/28")
     );
     let start = |number| {
-        cluster.start_by(
-            heartprobe(),
-            number,
-            &configure(number, &cluster.addresses(), &rest),
-        )
+        cluster.start_by(heartprobe(), number, &configure(number, &cluster.addresses(), &rest))
     };
     let monitors = [0, 1, 2].map(start);
     let id = until_affected(&monitors, 14);
@@ -74,14 +68,8 @@ fn intermediate_certificate_is_one_incident_until_the_last_shard_has_replaced_it
         assert!(monitor.scrape().sum("heartprobe_share_targets", &[]) < 14);
         let page = monitor.json("certificates");
         let listed = &page["certificates"][0];
-        assert_eq!(
-            (&page["total"], &listed["target_count"]),
-            (&1.into(), &14.into())
-        );
-        assert_eq!(
-            (&listed["state"], &listed["days_left"]),
-            (&"warning".into(), &9.into())
-        );
+        assert_eq!((&page["total"], &listed["target_count"]), (&1.into(), &14.into()));
+        assert_eq!((&listed["state"], &listed["days_left"]), (&"warning".into(), &9.into()));
     }
 
     nginx.install("any", "root", 90);
@@ -90,11 +78,9 @@ fn intermediate_certificate_is_one_incident_until_the_last_shard_has_replaced_it
     assert_eq!(until_affected(&monitors, 0), id);
     for monitor in &monitors {
         // The first monitor that sees the renewal ends the incident on all.
-        monitor.until(
-            "both new certificates are listed",
-            Duration::from_secs(20),
-            |scrape| scrape.count("heartprobe_certificates", &[("state", "valid")]) == Some(2),
-        );
+        monitor.until("both new certificates are listed", Duration::from_secs(20), |scrape| {
+            scrape.count("heartprobe_certificates", &[("state", "valid")]) == Some(2)
+        });
     }
 }
 
@@ -127,9 +113,5 @@ fn redirect_does_not_hide_the_certificate_of_the_site() {
         })
     };
     let is_complete = || listed() == [r#""valid" 0 1"#, r#""valid" 9 3"#];
-    assert!(
-        eventually(Duration::from_mins(1), is_complete),
-        "{:?}",
-        listed()
-    );
+    assert!(eventually(Duration::from_mins(1), is_complete), "{:?}", listed());
 }

@@ -31,26 +31,15 @@ pub fn json(daemon: &Daemon<'_>, path: &str) -> Value {
 #[track_caller]
 pub fn until_open(daemon: &Daemon<'_>, expected: &[&str]) -> Vec<Value> {
     let name = |incident: &Value| {
-        format!(
-            "{} {}",
-            incident["kind"].as_str().unwrap(),
-            incident["scope"].as_str().unwrap()
-        )
+        format!("{} {}", incident["kind"].as_str().unwrap(), incident["scope"].as_str().unwrap())
     };
     let open = poll(WITHIN, || {
         let mut open = json(daemon, "incidents")["incidents"].as_array()?.clone();
         open.sort_by_key(name);
-        open.iter()
-            .map(name)
-            .eq(expected.iter().copied())
-            .then_some(open)
+        open.iter().map(name).eq(expected.iter().copied()).then_some(open)
     });
     open.unwrap_or_else(|| {
-        panic!(
-            "not open: {expected:?}\n{:#}\n{}",
-            json(daemon, "incidents"),
-            daemon.log()
-        )
+        panic!("not open: {expected:?}\n{:#}\n{}", json(daemon, "incidents"), daemon.log())
     })
 }
 
@@ -72,10 +61,8 @@ pub fn printed(namespace: &Namespace, arguments: &str) -> String {
 
 /// Returns a rule that appends a line to this file for each message.
 fn recording(file: &Path) -> String {
-    let record = format!(
-        "[sh, -c, 'echo $HEARTPROBE_ACTION $HEARTPROBE_SCOPE >> {}']",
-        file.display()
-    );
+    let record =
+        format!("[sh, -c, 'echo $HEARTPROBE_ACTION $HEARTPROBE_SCOPE >> {}']", file.display());
     format!(
         "actions: [{{name: tell, trigger: incidents, command: {{start: {record}, end: {record}}}}}]\n"
     )
@@ -84,9 +71,7 @@ fn recording(file: &Path) -> String {
 #[track_caller]
 pub fn until_recorded(file: &Path, expected: &[&str]) {
     let lines = || fs::read_to_string(file).unwrap_or_default();
-    poll(WITHIN, || {
-        (lines().lines().count() >= expected.len()).then_some(())
-    });
+    poll(WITHIN, || (lines().lines().count() >= expected.len()).then_some(()));
     assert_eq!(lines().lines().collect::<Vec<_>>(), expected);
 }
 
@@ -96,18 +81,11 @@ fn incident_keeps_its_identity_over_a_reload_a_restart_and_a_kill() {
     let net = Net::new();
     let (fleet, files) = (Racks::start(&net, 6, 8), folder());
     let messages = files.path().join("messages");
-    let config = format!(
-        "{FAST}{}{}",
-        recording(&messages),
-        fleet.configure(files.path())
-    );
+    let config = format!("{FAST}{}{}", recording(&messages), fleet.configure(files.path()));
     let mut daemon = Daemon::run_in(files, &net.monitor, &config);
     until_all_up(&daemon, &fleet);
     fleet.kill(&rack(1));
-    let id = until_open(&daemon, &["down rack=r01"])[0]["id"]
-        .as_str()
-        .unwrap()
-        .to_owned();
+    let id = until_open(&daemon, &["down rack=r01"])[0]["id"].as_str().unwrap().to_owned();
     until_recorded(&messages, &["start rack=r01"]);
     let series = [
         ("kind", "down"),
@@ -121,24 +99,13 @@ fn incident_keeps_its_identity_over_a_reload_a_restart_and_a_kill() {
         scrape.count("heartprobe_incident_affected", &series) == Some(9)
     });
     let status = printed(&net.monitor, "status");
-    assert!(
-        status.contains("critical rack=r01: 9 of 9 hosts down since "),
-        "{status}"
-    );
+    assert!(status.contains("critical rack=r01: 9 of 9 hosts down since "), "{status}");
 
-    daemon.reload(&config.replace(
-        "groups:\n",
-        "groups:\n- {name: new, targets: [198.19.99.1]}\n",
-    ));
+    daemon.reload(&config.replace("groups:\n", "groups:\n- {name: new, targets: [198.19.99.1]}\n"));
     until_state(&daemon, "198.19.99.1", State::Up);
     for signal in [Signal::TERM, Signal::KILL] {
         daemon = daemon.restart(signal);
-        assert_eq!(
-            daemon
-                .scrape()
-                .count("heartprobe_incident_affected", &series),
-            Some(9)
-        );
+        assert_eq!(daemon.scrape().count("heartprobe_incident_affected", &series), Some(9));
         until_state(&daemon, &host(1, 1), State::Unknown);
     }
 
@@ -148,37 +115,17 @@ fn incident_keeps_its_identity_over_a_reload_a_restart_and_a_kill() {
     until_open(&daemon, &["down target=web/198.19.32.1"]);
     let ended = json(&daemon, &format!("incidents/{id}"));
     assert!(
-        ended["summary"]
-            .as_str()
-            .unwrap()
-            .ends_with("a separate incident follows for 198.19.32.1"),
+        ended["summary"].as_str().unwrap().ends_with("a separate incident follows for 198.19.32.1"),
         "{ended}"
     );
-    assert_eq!(
-        [&ended["evidence"]["behind"], &ended["peak"]],
-        [8, 9],
-        "{ended}"
-    );
-    poll(WITHIN, || {
-        (fs::read_to_string(&messages).unwrap().lines().count() == 3).then_some(())
-    })
-    .unwrap();
-    assert_eq!(
-        fs::read_to_string(&messages)
-            .unwrap()
-            .matches("start rack=r01")
-            .count(),
-        1
-    );
+    assert_eq!([&ended["evidence"]["behind"], &ended["peak"]], [8, 9], "{ended}");
+    poll(WITHIN, || (fs::read_to_string(&messages).unwrap().lines().count() == 3).then_some(()))
+        .unwrap();
+    assert_eq!(fs::read_to_string(&messages).unwrap().matches("start rack=r01").count(), 1);
 
     daemon.until_incidents_are_saved();
     let daemon = daemon.restart(Signal::KILL);
-    assert_eq!(
-        daemon
-            .scrape()
-            .count("heartprobe_incident_affected", &series),
-        Some(0)
-    );
+    assert_eq!(daemon.scrape().count("heartprobe_incident_affected", &series), Some(0));
     let listed = printed(&net.monitor, "incidents --since 12h");
     let line = listed.lines().find(|line| line.contains(&id)).unwrap();
     assert!(
@@ -196,11 +143,7 @@ fn cluster_has_one_incident_also_when_its_leader_dies() {
     let messages = record.path().join("messages");
     let start = |number| {
         let files = folder_with_key('1');
-        let rest = format!(
-            "{FAST}{}{}",
-            recording(&messages),
-            fleet.configure(files.path())
-        );
+        let rest = format!("{FAST}{}{}", recording(&messages), fleet.configure(files.path()));
         Daemon::run_in(
             files,
             cluster.namespace(number),
@@ -222,10 +165,8 @@ fn cluster_has_one_incident_also_when_its_leader_dies() {
     let first = ids(&monitors);
     assert_eq!(first, [(); 3].map(|()| first[0].clone()));
     until_recorded(&messages, &["start rack=r01"]);
-    let leader = monitors
-        .iter()
-        .position(|monitor| json(monitor, "cluster")["leads"] == true)
-        .unwrap();
+    let leader =
+        monitors.iter().position(|monitor| json(monitor, "cluster")["leads"] == true).unwrap();
     // A message whose delivery the others have not heard of would be sent again.
     monitors[leader].until("the message is done", WITHIN, |scrape| {
         scrape.sum("heartprobe_action_orders_total", &[("result", "done")]) == 1
@@ -252,13 +193,7 @@ fn cluster_has_one_incident_also_when_its_leader_dies() {
 fn each_symptom_has_its_kind_and_severity() {
     require_root!();
     let net = Net::new();
-    let hosts = [
-        "198.19.0.1",
-        "198.19.0.2",
-        "198.19.0.3",
-        "198.19.0.4",
-        "198.19.0.5",
-    ];
+    let hosts = ["198.19.0.1", "198.19.0.2", "198.19.0.3", "198.19.0.4", "198.19.0.5"];
     let peers = hosts.map(|address| Host::start(&net.fleet, address));
     let config = fleet(&hosts)
         + "    overrides:\n\
@@ -276,9 +211,7 @@ fn each_symptom_has_its_kind_and_severity() {
     ];
     let open = until_open(&daemon, &lasting);
     assert_eq!(
-        open.iter()
-            .map(|incident| incident["severity"].clone())
-            .collect::<Vec<_>>(),
+        open.iter().map(|incident| incident["severity"].clone()).collect::<Vec<_>>(),
         ["info", "critical", "warning", "critical"]
     );
 
@@ -287,15 +220,7 @@ fn each_symptom_has_its_kind_and_severity() {
     for hosts in ["lab", "198.19.0.2"] {
         let added = net.monitor.enter(|| {
             heartprobe()
-                .args([
-                    "maintenance",
-                    "add",
-                    hosts,
-                    "--for",
-                    "1h",
-                    "--reason",
-                    "work",
-                ])
+                .args(["maintenance", "add", hosts, "--for", "1h", "--reason", "work"])
                 .output()
                 .unwrap()
         });
@@ -321,19 +246,12 @@ fn page_leads_from_a_headline_to_the_incident_and_shows_labels_as_text() {
     let config = format!("{FAST}{}", fleet.configure(files.path())).replace("r01", "<b>r01");
     for role in ["web", "db", "cache", "batch"] {
         let list = files.path().join(format!("{role}.json"));
-        fs::write(
-            &list,
-            fs::read_to_string(&list).unwrap().replace("r01", "<b>r01"),
-        )
-        .unwrap();
+        fs::write(&list, fs::read_to_string(&list).unwrap().replace("r01", "<b>r01")).unwrap();
     }
     let daemon = Daemon::run_in(files, &net.monitor, &config);
     until_all_up(&daemon, &fleet);
     fleet.kill(&rack(1));
-    let url = until_open(&daemon, &["down rack=<b>r01"])[0]["url"]
-        .as_str()
-        .unwrap()
-        .to_owned();
+    let url = until_open(&daemon, &["down rack=<b>r01"])[0]["url"].as_str().unwrap().to_owned();
     let browser = Browser::start(&net.monitor);
     let shows = |text: &str| browser.until(&format!("document.body.innerText.includes({text:?})"));
     browser.open(&format!("http://{}/", Daemon::web()));
@@ -402,10 +320,7 @@ fn sites_that_are_cut_apart_are_one_incident_on_all_monitors() {
     for monitor in &monitors {
         until_open(monitor, &[]);
         assert_eq!(
-            json(monitor, "incidents?since=1h")["incidents"]
-                .as_array()
-                .unwrap()
-                .len(),
+            json(monitor, "incidents?since=1h")["incidents"].as_array().unwrap().len(),
             1,
             "{}",
             monitor.log()
@@ -431,37 +346,20 @@ fn replay_shows_what_would_have_paged_for_the_history_and_for_a_file() {
 
     let replay = |incident_after: &str, arguments: &str| {
         let file = other.path().join("new.yml");
-        let defaults = FAST.replace(
-            "defaults: {",
-            &format!("defaults: {{incident_after: {incident_after}, "),
-        );
+        let defaults =
+            FAST.replace("defaults: {", &format!("defaults: {{incident_after: {incident_after}, "));
         fs::write(&file, defaults + &fleet.configure(other.path())).unwrap();
-        printed(
-            &net.monitor,
-            &format!("replay --config.file {} {arguments}", file.display()),
-        )
+        printed(&net.monitor, &format!("replay --config.file {} {arguments}", file.display()))
     };
     let (eager, patient) = (replay("0s", "--since 1h"), replay("10m", "--since 1h"));
-    assert!(
-        eager.contains("  page    198.19.16.1: down since "),
-        "{eager}"
-    );
-    assert!(
-        eager.contains("\n2 pages and 0 tickets for 10 outages of 10 hosts"),
-        "{eager}"
-    );
-    assert!(
-        patient.contains("  page    rack=r01: 9 of 9 hosts down since "),
-        "{patient}"
-    );
+    assert!(eager.contains("  page    198.19.16.1: down since "), "{eager}");
+    assert!(eager.contains("\n2 pages and 0 tickets for 10 outages of 10 hosts"), "{eager}");
+    assert!(patient.contains("  page    rack=r01: 9 of 9 hosts down since "), "{patient}");
     assert!(patient.contains("\n1 page and 0 tickets"), "{patient}");
 
     let outages = other.path().join("outages.csv");
-    fs::write(
-        &outages,
-        "target,start,end\ntor-r02,1798000000,1798000300\ngone,1798000000,\n",
-    )
-    .unwrap();
+    fs::write(&outages, "target,start,end\ntor-r02,1798000000,1798000300\ngone,1798000000,\n")
+        .unwrap();
     let listed = replay("2m", outages.to_str().unwrap());
     assert!(
         listed.contains("lacks 1 of the targets, such as \"gone\"")

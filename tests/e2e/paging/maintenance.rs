@@ -79,8 +79,7 @@ fn maintenance_prevents_actions_and_survives_a_restart() {
     let second = folder();
     let copied = || {
         let text = fs::read_to_string(&state).ok()?;
-        text.contains("a new disk")
-            .then(|| fs::write(second.path().join("maintenance.json"), text))
+        text.contains("a new disk").then(|| fs::write(second.path().join("maintenance.json"), text))
     };
     poll(WITHIN, copied).unwrap().unwrap();
     daemon.signal(Signal::KILL);
@@ -92,15 +91,9 @@ fn maintenance_prevents_actions_and_survives_a_restart() {
     hosts[0].now(silent());
     let scrape = daemon.until_state(HOST, State::Dead);
     let in_maintenance = [("target", HOST)];
-    assert_eq!(
-        scrape.count("heartprobe_target_maintenance", &in_maintenance),
-        Some(1)
-    );
+    assert_eq!(scrape.count("heartprobe_target_maintenance", &in_maintenance), Some(1));
     let dead = [("group", "web"), ("state", "dead")];
-    assert_eq!(
-        scrape.count("heartprobe_maintenance_targets", &dead),
-        Some(1)
-    );
+    assert_eq!(scrape.count("heartprobe_maintenance_targets", &dead), Some(1));
     let dead = daemon.get("/api/v1/targets?state=dead").unwrap().body;
     assert!(dead.contains(r#""maintenance":"a new disk""#), "{dead}");
     hosts[1].now(silent());
@@ -110,18 +103,12 @@ fn maintenance_prevents_actions_and_survives_a_restart() {
     assert!(list.contains("a new disk"), "{list}");
     let (code, told) = maintenance(&net.monitor, &["end", HOST]);
     assert_eq!(code, Some(0));
-    assert!(
-        told.starts_with("ended: maintenance of ") && !told.contains("has begun"),
-        "{told}"
-    );
+    assert!(told.starts_with("ended: maintenance of ") && !told.contains("has begun"), "{told}");
     until("restarted", &format!("{ALIVE}\n{HOST}\n"), &daemon);
     assert_eq!(maintenance(&net.monitor, &["end", HOST]).0, Some(2));
     let add = ["add", "wbe", "--for", "1h", "--reason", "a typo"];
     let (code, told) = maintenance(&net.monitor, &add);
-    assert!(
-        code == Some(2) && told.contains("no target and no group"),
-        "{told}"
-    );
+    assert!(code == Some(2) && told.contains("no target and no group"), "{told}");
 }
 
 #[test]
@@ -135,10 +122,7 @@ fn maintenance_reaches_all_monitors() {
         let is_so = || (list(number).contains("a new disk") == is_in).then_some(());
         poll(WITHIN, is_so).unwrap_or_else(|| panic!("mon-{number}: {}", list(number)));
     };
-    monitors
-        .iter()
-        .flatten()
-        .for_each(|monitor| until_live(monitor, 2));
+    monitors.iter().flatten().for_each(|monitor| until_live(monitor, 2));
     let add = ["add", HOST, "--for", "1h", "--reason", "a new disk"];
     let (code, told) = maintenance(cluster.namespace(0), &add);
     assert_eq!(code, Some(0), "{told}");
@@ -176,10 +160,7 @@ fn known_dead_hosts_stay_silent_on_every_monitor_until_each_is_up() {
     let open = until_open(&first, &[&incident]);
     let id = open[0]["id"].as_str().unwrap();
     let shown = printed(cluster.namespace(0), &format!("incidents {id}"));
-    assert!(
-        shown.contains("first step") && shown.contains("from 0 of 2 monitors"),
-        "{shown}"
-    );
+    assert!(shown.contains("first step") && shown.contains("from 0 of 2 monitors"), "{shown}");
     let (code, told) = tell(&["add", "--incident", id, "--until-up"]);
     assert_eq!(code, Some(0), "{told}");
     let listed = || printed(cluster.namespace(0), "incidents");
@@ -216,12 +197,7 @@ fn hanging_disk_delays_neither_start_nor_stop() {
     let folder = folder();
     let path = folder.path();
     fs::create_dir(path.join("actions")).unwrap();
-    for file in [
-        "maintenance.json",
-        "verdicts.json.gz",
-        "counters.gz",
-        "actions/restart.json",
-    ] {
+    for file in ["maintenance.json", "verdicts.json.gz", "counters.gz", "actions/restart.json"] {
         // Reading it blocks until there is a writer.
         mkfifoat(CWD, path.join(file), Mode::RUSR | Mode::WUSR).unwrap();
     }
@@ -252,10 +228,7 @@ fn planned_maintenance_begins_by_itself_on_every_monitor() {
     until_live(&second, 2);
     let tell = |arguments: &[&str]| maintenance(cluster.namespace(0), arguments);
     assert_eq!(
-        tell(&[
-            "add", ALIVE, "--start", "2d", "--for", "1h", "--reason", "later"
-        ])
-        .0,
+        tell(&["add", ALIVE, "--start", "2d", "--for", "1h", "--reason", "later"]).0,
         Some(0)
     );
     let (code, told) = tell(&[
@@ -269,20 +242,13 @@ fn planned_maintenance_begins_by_itself_on_every_monitor() {
         "again",
     ]);
     assert_eq!(code, Some(0), "{told}");
-    let planned = |daemon: &Daemon<'_>| {
-        json(daemon, "maintenance?planned=true")
-            .as_array()
-            .unwrap()
-            .len()
-    };
+    let planned =
+        |daemon: &Daemon<'_>| json(daemon, "maintenance?planned=true").as_array().unwrap().len();
     assert!(poll(WITHIN, || (planned(&second) == 3).then_some(())).is_some());
     drop(first);
     let second = second.restart(Signal::TERM);
     let in_maintenance = |target| {
-        second
-            .scrape()
-            .count("heartprobe_target_maintenance", &[("target", target)])
-            .is_some()
+        second.scrape().count("heartprobe_target_maintenance", &[("target", target)]).is_some()
     };
     for expected in [false, true, false] {
         assert!(poll(WITHIN, || (in_maintenance(HOST) == expected).then_some(())).is_some());
@@ -302,17 +268,7 @@ fn planned_maintenance_begins_by_itself_on_every_monitor() {
 
     let tell = |arguments: &[&str]| maintenance(cluster.namespace(1), arguments);
     assert!(tell(&["end", ALIVE]).1.contains("maintenance cancel"));
-    assert!(
-        tell(&["cancel", "patches"])
-            .1
-            .contains("is in the configuration")
-    );
-    assert_eq!(
-        [
-            tell(&["cancel", ALIVE]).0,
-            tell(&["cancel", r"target=~.*\.1"]).0
-        ],
-        [Some(0); 2]
-    );
+    assert!(tell(&["cancel", "patches"]).1.contains("is in the configuration"));
+    assert_eq!([tell(&["cancel", ALIVE]).0, tell(&["cancel", r"target=~.*\.1"]).0], [Some(0); 2]);
     assert_eq!(planned(&second), 1);
 }

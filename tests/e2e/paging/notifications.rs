@@ -99,11 +99,7 @@ impl Receivers {
         let heard = Arc::<Mutex<Vec<_>>>::default();
         let writer = heard.clone();
         let hear = move |stream| writer.lock().unwrap().extend(receive(stream));
-        Self {
-            heard,
-            expected: 0,
-            _worker: heartprobe_tests::http::serve(namespace, at, hear),
-        }
+        Self { heard, expected: 0, _worker: heartprobe_tests::http::serve(namespace, at, hear) }
     }
 
     fn of(&self, receiver: &str) -> Vec<Notification> {
@@ -116,14 +112,10 @@ impl Receivers {
     fn next(&mut self, status: &str, count: usize) -> Vec<String> {
         let known = self.expected;
         self.expected += count;
-        let heard = poll(WITHIN, || {
-            Some(self.of("pager")).filter(|heard| heard.len() >= self.expected)
-        });
+        let heard =
+            poll(WITHIN, || Some(self.of("pager")).filter(|heard| heard.len() >= self.expected));
         let heard = heard.unwrap_or_else(|| self.of("pager"));
-        assert!(
-            heard[known..].iter().all(|new| new.status == status),
-            "{heard:#?}"
-        );
+        assert!(heard[known..].iter().all(|new| new.status == status), "{heard:#?}");
         let mut texts: Vec<_> = heard[known..].iter().map(|new| new.text.clone()).collect();
         texts.sort_unstable();
         texts
@@ -140,10 +132,7 @@ impl Receivers {
     fn expect_resolved(&mut self, scopes: &[&str]) {
         let texts = self.next("resolved", scopes.len());
         assert_eq!(
-            texts
-                .iter()
-                .map(|text| text.split(':').next().unwrap())
-                .collect::<Vec<_>>(),
+            texts.iter().map(|text| text.split(':').next().unwrap()).collect::<Vec<_>>(),
             scopes
         );
     }
@@ -162,11 +151,7 @@ impl Receivers {
     /// Waits for a ticket that begins with this.
     #[track_caller]
     fn until_ticket(&self, beginning: &str) {
-        let has_it = || {
-            self.of("tickets")
-                .iter()
-                .any(|ticket| ticket.text.starts_with(beginning))
-        };
+        let has_it = || self.of("tickets").iter().any(|ticket| ticket.text.starts_with(beginning));
         assert!(
             poll(2 * WITHIN, || has_it().then_some(())).is_some(),
             "{beginning}: {:#?}",
@@ -179,12 +164,7 @@ impl Receivers {
         let rounds = || self.of("dead-mans-switch").len();
         let before = rounds();
         assert!(poll(WITHIN, || (rounds() > before).then_some(())).is_some());
-        assert_eq!(
-            self.of("pager").len(),
-            self.expected,
-            "{:#?}",
-            self.of("pager")
-        );
+        assert_eq!(self.of("pager").len(), self.expected, "{:#?}", self.of("pager"));
     }
 }
 
@@ -221,10 +201,8 @@ fn receive(mut stream: TcpStream) -> Vec<Notification> {
         });
         return incidents.collect();
     };
-    let summaries: Vec<_> = alerts
-        .iter()
-        .map(|alert| without_times(&text(&alert["annotations"]["summary"])))
-        .collect();
+    let summaries: Vec<_> =
+        alerts.iter().map(|alert| without_times(&text(&alert["annotations"]["summary"]))).collect();
     vec![Notification {
         receiver: text(&body["receiver"]),
         status: text(&body["status"]),
@@ -239,15 +217,8 @@ fn without_times(text: &str) -> String {
     let Some((before, after)) = line.split_once(" since ").or(line.split_once(" from ")) else {
         return line.to_owned();
     };
-    let recovery = if line.contains(" since ") {
-        ""
-    } else {
-        "; recovered"
-    };
-    format!(
-        "{before}{}{recovery}",
-        after.find([',', ';']).map_or("", |end| &after[end..])
-    )
+    let recovery = if line.contains(" since ") { "" } else { "; recovered" };
+    format!("{before}{}{recovery}", after.find([',', ';']).map_or("", |end| &after[end..]))
 }
 
 /// Starts Prometheus and Alertmanager with the shipped files, once so many hosts are `up`.
@@ -271,10 +242,7 @@ fn start_alerting_with_jobs<'net>(
     );
     prometheus.until("sum(heartprobe_targets{state='up'})", &[&up.to_string()]);
     // Until the first scrape, for five seconds, no monitor was there.
-    prometheus.until(
-        "count(ALERTS{alertname!='Watchdog', scope!='fleet'}) or vector(0)",
-        &["0"],
-    );
+    prometheus.until("count(ALERTS{alertname!='Watchdog', scope!='fleet'}) or vector(0)", &["0"]);
     let routes = folder.path().join("alertmanager.yml");
     fs::write(&routes, sped_up("alertmanager/alertmanager.yml")).unwrap();
     let alertmanager = alertmanager(&net.monitor, &routes, folder.path());
@@ -340,20 +308,10 @@ fn one_outage_sends_one_page() {
     receivers.expect_resolved(&["198.19.16.2", "198.19.32.1"]);
     receivers.expect_nothing();
 
-    let chat = poll(WITHIN, || {
-        Some(receivers.of("slack")).filter(|chat| chat.len() >= 12)
-    });
+    let chat = poll(WITHIN, || Some(receivers.of("slack")).filter(|chat| chat.len() >= 12));
     let chat = chat.unwrap_or_else(|| receivers.of("slack"));
-    let count = |status: &str| {
-        chat.iter()
-            .filter(|message| message.status == status)
-            .count()
-    };
-    assert_eq!(
-        [count("CRITICAL"), count("RESOLVED"), chat.len()],
-        [6, 6, 12],
-        "{chat:#?}"
-    );
+    let count = |status: &str| chat.iter().filter(|message| message.status == status).count();
+    assert_eq!([count("CRITICAL"), count("RESOLVED"), chat.len()], [6, 6, 12], "{chat:#?}");
     assert!(chat.iter().any(|message| message.text == SITE), "{chat:#?}");
 }
 
@@ -369,11 +327,7 @@ fn fleet_that_is_never_healthy_hides_no_outage() {
     let mut receivers = Receivers::start(&net.monitor);
 
     // 3 % of the inventory is stale, and six hosts die one by one.
-    kill(
-        (0..22)
-            .map(|number| host(number % 15, 42 + number % 3 + number / 15 * 4))
-            .collect(),
-    );
+    kill((0..22).map(|number| host(number % 15, 42 + number % 3 + number / 15 * 4)).collect());
     let daemon = Daemon::run_in(files, &net.monitor, &config);
     let _alerting = start_alerting(&net, fleet.targets() - 22);
     receivers.expect_page("fleet: 22 of 738 hosts down; none of these hosts had ever answered");
@@ -395,17 +349,13 @@ fn fleet_that_is_never_healthy_hides_no_outage() {
         let pings =
             |scrape: &Scrape| scrape.sum("heartprobe_rtt_seconds_count", &[("group", "router")]);
         let before = pings(&daemon.scrape());
-        daemon.until("the wave is over", WITHIN, |scrape| {
-            pings(scrape) > before + 3 * 26
-        });
+        daemon.until("the wave is over", WITHIN, |scrape| pings(scrape) > before + 3 * 26);
     };
     kill((2..10).map(|rack| host(rack, 1)).collect());
     receivers.expect_page("group=web: 8 of 180 hosts down");
     until_wave_is_over();
     kill(
-        (2..15)
-            .flat_map(|rack| (5..36).step_by(4).map(move |number| host(rack, number)))
-            .collect(),
+        (2..15).flat_map(|rack| (5..36).step_by(4).map(move |number| host(rack, number))).collect(),
     );
     receivers.expect_page("group=web: 104 of 180 hosts down");
     until_wave_is_over();
@@ -429,10 +379,8 @@ fn certificate_makes_one_ticket_and_then_one_page() {
     nginx.start(&net, &[], "");
     let config = nginx.tls_group("198.19.0.0/28");
     let mut receivers = Receivers::start(&net.monitor);
-    let daemon = Daemon::run(
-        &net.monitor,
-        &format!("certificates: {{warning_before: 14d}}\n{config}"),
-    );
+    let daemon =
+        Daemon::run(&net.monitor, &format!("certificates: {{warning_before: 14d}}\n{config}"));
     let _alerting = start_alerting(&net, 14);
 
     nginx.install("any", "root", 10);
@@ -460,8 +408,6 @@ fn certificate_makes_one_ticket_and_then_one_page() {
         heard.map(|heard| heard.status).collect::<Vec<_>>()
     };
     let heard = || ["tickets", "pager"].map(of_certificate);
-    poll(WITHIN, || {
-        heard().iter().all(|all| all.len() > 1).then_some(())
-    });
+    poll(WITHIN, || heard().iter().all(|all| all.len() > 1).then_some(()));
     assert_eq!(heard(), [["firing", "resolved"]; 2]);
 }

@@ -22,16 +22,12 @@ fn play(event: ShopEvent) -> Shop {
 
 #[track_caller]
 fn until_drained(shop: &Shop, hosts: &[&str]) {
-    shop.until(&format!("{hosts:?} are drained"), |shop| {
-        shop.drained() == hosts
-    });
+    shop.until(&format!("{hosts:?} are drained"), |shop| shop.drained() == hosts);
 }
 
 #[track_caller]
 fn until_out_of_service(shop: &Shop, hosts: &[&str]) {
-    shop.until(&format!("{hosts:?} are out of service"), |shop| {
-        shop.out_of_service() == hosts
-    });
+    shop.until(&format!("{hosts:?} are out of service"), |shop| shop.out_of_service() == hosts);
 }
 
 #[track_caller]
@@ -50,11 +46,8 @@ fn deadlock_is_drained_and_restarted_without_a_page_and_runs_no_job() {
     assert!(shop.hosts[1].runs_job());
     assert_eq!(shop.restarted(), ["web-2"]);
     assert_eq!(shop.pages(), NONE);
-    let steps = [
-        "drained by rule drain",
-        "rule restart runs its command",
-        "has finished (restarted)",
-    ];
+    let steps =
+        ["drained by rule drain", "rule restart runs its command", "has finished (restarted)"];
     shop.until("the history has all steps", |shop| {
         let history = shop.run_on_monitor("heartprobe events --target web-2 --actions");
         steps.iter().all(|step| history.contains(step))
@@ -67,11 +60,7 @@ fn hosts_without_power_leave_and_page() {
     let shop = play(ShopEvent::TwoPowerLosses);
     until_out_of_service(&shop, &["web-2", "web-3"]);
     shop.until("a page", |shop| shop.pages().concat().contains("web-2"));
-    assert!(
-        !shop.log().contains("action restart: start"),
-        "{}",
-        shop.log()
-    );
+    assert!(!shop.log().contains("action restart: start"), "{}", shop.log());
 }
 
 #[test]
@@ -81,9 +70,7 @@ fn upgrade_of_agents_drains_no_host_but_a_reboot_does() {
     shop.hosts.iter_mut().for_each(WebHost::stop_agent);
     sleep(Duration::from_secs(5));
     shop.hosts.iter_mut().for_each(|host| host.start_agent(""));
-    shop.until("the agents are back", |shop| {
-        shop.hosts.iter().all(WebHost::runs_job)
-    });
+    shop.until("the agents are back", |shop| shop.hosts.iter().all(WebHost::runs_job));
     assert_eq!(shop.ever_drained(), NONE, "{}", shop.log());
 
     ShopEvent::Shutdown.play(&mut shop);
@@ -91,10 +78,7 @@ fn upgrade_of_agents_drains_no_host_but_a_reboot_does() {
     shop.until("nginx loses the host", |shop| !shop.nginx_has_all_hosts());
     shop.hosts[1].boot(Duration::from_secs(15));
     shop.until("nginx has the host", Shop::nginx_has_all_hosts);
-    assert!(
-        shop.hosts[1].runs_job(),
-        "it is back before its application"
-    );
+    assert!(shop.hosts[1].runs_job(), "it is back before its application");
     until_out_of_service(&shop, &[]);
     assert_no_restart_or_page(&shop);
 }
@@ -107,15 +91,10 @@ fn deploy_drains_each_host_and_loses_no_request() {
     until_drained(&shop, &[]);
     for host in HOSTS {
         let command = format!("heartprobe events --maintenance --target {host}");
-        shop.until("the window's end", |shop| {
-            shop.run_on_monitor(&command).contains("has ended")
-        });
+        shop.until("the window's end", |shop| shop.run_on_monitor(&command).contains("has ended"));
         let events = shop.run_on_monitor(&command);
         let (during, after) = events.split_once("has ended").unwrap();
-        assert!(
-            during.contains("zombie -> up") && !after.contains("->"),
-            "{events}"
-        );
+        assert!(during.contains("zombie -> up") && !after.contains("->"), "{events}");
     }
     assert_eq!(shop.ever_drained(), HOSTS);
     for count in shop.count_requests() {
@@ -190,26 +169,15 @@ fn shared_failure_pages_once_drains_no_host_and_restarts_nothing() {
         let line = "not restarted: the application responds with status 200";
         shop.log().contains(line) && shop.status().contains(&format!("(last output: {line})"))
     });
-    assert!(!eventually(Duration::from_secs(3), || !shop
-        .restarted()
-        .is_empty()));
+    assert!(!eventually(Duration::from_secs(3), || !shop.restarted().is_empty()));
     let status = shop.status();
     assert!(
         status.contains("action drain is held back for 6 hosts of web: no host there is up"),
         "{status}"
     );
     let page = shop.pages().concat();
-    assert!(
-        !(page + &status).contains(" drained"),
-        "{:?} {status}",
-        shop.pages()
-    );
-    assert_eq!(
-        (shop.drained().len(), shop.pages().len()),
-        (0, 1),
-        "{:?}",
-        shop.pages()
-    );
+    assert!(!(page + &status).contains(" drained"), "{:?} {status}", shop.pages());
+    assert_eq!((shop.drained().len(), shop.pages().len()), (0, 1), "{:?}", shop.pages());
     assert_eq!(shop.count_requests()[0].failed, 0);
 }
 
@@ -242,15 +210,11 @@ fn failover_runs_only_when_the_primary_dies() {
         + "jobs: [{name: backup, host: db-1.example.org, every: 1d}]
 groups: [{name: db, interval: 1s, targets: [{name: db-1.example.org, address: 198.19.0.1}, 198.19.0.2]}]";
     let [primary, standby] = ["198.19.0.1", "198.19.0.2"].map(|at| Host::start(&net.fleet, at));
-    let (daemon, within) = (
-        Daemon::run_in(files, &net.monitor, &config),
-        Duration::from_mins(1),
-    );
+    let (daemon, within) = (Daemon::run_in(files, &net.monitor, &config), Duration::from_mins(1));
     daemon.until_targets(2, "up", within);
 
     let backup = "beat --to 198.18.0.1 --host db-1.example.org --job backup -- false";
-    net.fleet
-        .enter(|| heartprobe().args(backup.split(' ')).output().unwrap());
+    net.fleet.enter(|| heartprobe().args(backup.split(' ')).output().unwrap());
     standby.now(silent());
     daemon.until("two pages", within, |scrape| {
         scrape.sum("heartprobe_incident_affected", &[("severity", "critical")]) == 2

@@ -58,11 +58,7 @@ impl Pager {
                 lines.lock().unwrap().extend(line);
             })
         };
-        Self {
-            _servers: namespaces.iter().map(serve).collect(),
-            lines,
-            gate,
-        }
+        Self { _servers: namespaces.iter().map(serve).collect(), lines, gate }
     }
 
     /// Leaves requests unanswered until the result is dropped.
@@ -72,11 +68,7 @@ impl Pager {
 
     pub fn with(&self, text: &str) -> Vec<String> {
         let lines = self.lines.lock().unwrap();
-        lines
-            .iter()
-            .filter(|line| line.contains(text))
-            .cloned()
-            .collect()
+        lines.iter().filter(|line| line.contains(text)).cloned().collect()
     }
 
     /// Waits for a line with all these texts.
@@ -93,9 +85,7 @@ fn receive(mut stream: &TcpStream) -> Option<String> {
     let mut reader = BufReader::new(stream);
     let lines = reader.by_ref().lines().map_while(Result::ok);
     let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
-    let length = head
-        .iter()
-        .find_map(|line| line.strip_prefix("content-length: "))?;
+    let length = head.iter().find_map(|line| line.strip_prefix("content-length: "))?;
     let mut body = vec![0; length.parse().ok()?];
     reader.read_exact(&mut body).ok()?;
     stream
@@ -104,10 +94,7 @@ fn receive(mut stream: &TcpStream) -> Option<String> {
     let Ok(message) = serde_json::from_slice::<Value>(&body) else {
         return head.into_iter().next();
     };
-    let (action, incident) = (
-        message["data"]["action"].as_str()?,
-        &message["data"]["incident"],
-    );
+    let (action, incident) = (message["data"]["action"].as_str()?, &message["data"]["incident"]);
     let [severity, scope, summary] =
         ["severity", "scope", "summary"].map(|key| incident[key].as_str());
     Some(format!("{action} {} {}: {}", severity?, scope?, summary?))
@@ -118,9 +105,7 @@ struct Frozen(Vec<i32>);
 
 impl Frozen {
     fn new(daemon: &Daemon<'_>, name: &str) -> Self {
-        let named = threads(daemon)
-            .into_iter()
-            .filter(|(_, thread_name)| thread_name == name);
+        let named = threads(daemon).into_iter().filter(|(_, thread_name)| thread_name == name);
         let ids: Vec<_> = named.map(|(id, _)| id).collect();
         assert!(!ids.is_empty(), "no thread {name}");
         for &id in &ids {
@@ -149,10 +134,7 @@ fn threads(daemon: &Daemon<'_>) -> Vec<(i32, String)> {
     let tasks = fs::read_dir(format!("/proc/{}/task", daemon.id())).unwrap();
     let threads = tasks.flatten().filter_map(|task| {
         let name = fs::read_to_string(task.path().join("comm")).ok()?;
-        Some((
-            task.file_name().to_str()?.parse().ok()?,
-            name.trim().to_owned(),
-        ))
+        Some((task.file_name().to_str()?.parse().ok()?, name.trim().to_owned()))
     });
     threads.collect()
 }
@@ -163,10 +145,7 @@ fn unreachable(daemon: &Daemon<'_>) -> Vec<String> {
     let series = metrics.lines().filter(|line| {
         line.starts_with("heartprobe_incident_affected") && line.contains("unwatched=unreachable")
     });
-    let mut open: Vec<_> = series
-        .filter(|line| !line.ends_with(" 0"))
-        .map(str::to_owned)
-        .collect();
+    let mut open: Vec<_> = series.filter(|line| !line.ends_with(" 0")).map(str::to_owned).collect();
     open.sort();
     open
 }
@@ -200,16 +179,10 @@ fn blind_spots_are_incidents_and_stop_no_other_page() {
     daemon.until_targets(22, "unknown", WITHIN);
     racks.kill(&rack(0));
     pager.until(&["start critical", "r00"]);
-    assert_eq!(
-        daemon.scrape().metric("heartprobe_monitor_fit", &[]),
-        Some(1.0)
-    );
+    assert_eq!(daemon.scrape().metric("heartprobe_monitor_fit", &[]), Some(1.0));
 
     pager.until(&["start critical unwatched=unreachable", "; 20 hosts"]);
-    pager.until(&[
-        "start warning unwatched=unreachable",
-        "bound/198.19.200.2 unreachable",
-    ]);
+    pager.until(&["start warning unwatched=unreachable", "bound/198.19.200.2 unreachable"]);
     pager.until(&["start warning unwatched=unresolved", "typo.example.org"]);
     pager.until(&["start warning unwatched=stale-address", "gone.example.org"]);
     pager.until(&["start warning unwatched=discovery", "db.json"]);
@@ -228,18 +201,13 @@ fn blind_spots_are_incidents_and_stop_no_other_page() {
     assert_eq!(before.len(), 2);
     let daemon = daemon.restart_by(dns.heartprobe(), Signal::TERM);
     daemon.until_targets(30, "unknown", WITHIN);
-    assert!(
-        eventually(WITHIN, || unreachable(&daemon) == before),
-        "{}",
-        daemon.log()
-    );
+    assert!(eventually(WITHIN, || unreachable(&daemon) == before), "{}", daemon.log());
     net.monitor.ip(&format!("route del unreachable {FRA}"));
     container.ip(&format!("link set {WIRE} up"));
     // The page ends after `resolve_after`, and is shown as recovered until then.
     let incidents = || daemon.json("incidents").to_string();
     assert!(
-        eventually(WITHIN, || incidents()
-            .contains("; 20 hosts unwatched from ")),
+        eventually(WITHIN, || incidents().contains("; 20 hosts unwatched from ")),
         "{}",
         incidents()
     );
@@ -250,10 +218,7 @@ fn monitor_is_fit_and_pages_after_a_failover() {
     require_root!();
     let net = Net::new();
     let [host, _alive] = [HOST, ALIVE].map(|host| Host::start(&net.fleet, host));
-    net.monitor.ip(&format!(
-        "link add spare type veth peer name spare netns {}",
-        net.fleet.name()
-    ));
+    net.monitor.ip(&format!("link add spare type veth peer name spare netns {}", net.fleet.name()));
     for (side, address) in [(&net.monitor, "198.18.9.1"), (&net.fleet, "198.18.9.2")] {
         side.ip(&format!("addr add {address}/24 dev spare"));
         side.ip("link set spare up");
@@ -315,14 +280,7 @@ fn every_frozen_thread_is_noticed() {
         pager.until(&["POST /first"]);
         check(&daemon, &pager, &host);
     };
-    let vital = [
-        "incidents",
-        "actions",
-        "tcp-probes",
-        "heartprobe",
-        "prober",
-        "publisher",
-    ];
+    let vital = ["incidents", "actions", "tcp-probes", "heartprobe", "prober", "publisher"];
     let freeze_vital = |name: &str| {
         with_monitor(&|daemon, pager, _| {
             let frozen = Frozen::new(daemon, name);
@@ -376,16 +334,12 @@ fn leader_that_cannot_page_steps_down_and_is_reported() {
     let monitors = [0, 1, 2].map(|number| start_member(&cluster, number));
     until_all_up(&monitors);
     let leader = poll(WITHIN, || {
-        monitors
-            .iter()
-            .position(|monitor| monitor.json("cluster")["leads"] == true)
+        monitors.iter().position(|monitor| monitor.json("cluster")["leads"] == true)
     })
     .unwrap();
     let _frozen = Frozen::new(&monitors[leader], "actions");
     // The other two still judge this host.
-    cluster
-        .namespace(leader)
-        .ip(&format!("route add unreachable {ALIVE}"));
+    cluster.namespace(leader).ip(&format!("route add unreachable {ALIVE}"));
     host.now(silent());
     pager.until(&["start critical", HOST]);
     pager.until(&[&format!(
@@ -395,10 +349,7 @@ fn leader_that_cannot_page_steps_down_and_is_reported() {
 }
 
 fn start_member(cluster: &Cluster, number: usize) -> Daemon<'_> {
-    let config = configure(
-        number,
-        &cluster.addresses(),
-        &(fleet(&[HOST, ALIVE]) + "xdp: off\n" + PAGER),
-    );
+    let config =
+        configure(number, &cluster.addresses(), &(fleet(&[HOST, ALIVE]) + "xdp: off\n" + PAGER));
     cluster.start_by(heartprobe(), number, &config)
 }

@@ -70,12 +70,7 @@ impl Receiver {
                 }
             }
         };
-        Self {
-            accepted,
-            forged,
-            status,
-            _worker: http::serve(namespace, at, hear),
-        }
+        Self { accepted, forged, status, _worker: http::serve(namespace, at, hear) }
     }
 
     fn now(&self, status: u16) {
@@ -118,9 +113,7 @@ fn receive(stream: TcpStream, status: u16) -> Option<(String, bool, Value)> {
     let mut signed = format!("{id}.{time}.").into_bytes();
     signed.extend(&body);
     let key = hmac::Key::new(hmac::HMAC_SHA256, &STANDARD.decode(SECRET).ok()?);
-    let signature = STANDARD
-        .decode(header("webhook-signature")?.strip_prefix("v1,")?)
-        .ok()?;
+    let signature = STANDARD.decode(header("webhook-signature")?.strip_prefix("v1,")?).ok()?;
     let is_right = hmac::verify(&key, &signed, &signature).is_ok();
     let answer = format!("HTTP/1.1 {status} x\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
     stream.get_mut().write_all(answer.as_bytes()).ok()?;
@@ -316,9 +309,7 @@ fn pagerduty_gets_open_incidents_after_a_change_of_token_or_key() {
         let accepted = || {
             let accepted = receiver.accepted.lock().unwrap();
             let text = |(_, event): &(String, Value)| {
-                ["event_action", "routing_key"]
-                    .map(|key| event[key].as_str().unwrap())
-                    .join(" ")
+                ["event_action", "routing_key"].map(|key| event[key].as_str().unwrap()).join(" ")
             };
             accepted.iter().map(text).collect::<Vec<_>>()
         };
@@ -372,10 +363,7 @@ fn every_alertmanager_has_an_alert_until_its_incident_ends() {
         let at = SocketAddr::from(([127, 0, 0, 1], ports[n]));
         let answer = http::get(&net.monitor, at, "/api/v2/alerts").ok()?;
         let alerts: Value = serde_json::from_str(&answer.body).ok()?;
-        let labels = alerts
-            .as_array()?
-            .iter()
-            .map(|alert| alert["labels"]["target"].clone());
+        let labels = alerts.as_array()?.iter().map(|alert| alert["labels"]["target"].clone());
         Some(labels.collect::<Vec<_>>())
     };
     let until = |n: usize, expected: &[&str]| {

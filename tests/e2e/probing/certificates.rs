@@ -28,17 +28,12 @@ struct Site {
 
 impl Site {
     fn new() -> Self {
-        Self {
-            net: Net::new(),
-            files: folder(),
-        }
+        Self { net: Net::new(), files: folder() }
     }
 
     fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new("openssl");
-        command
-            .current_dir(self.files.path())
-            .args(arguments.split_whitespace());
+        command.current_dir(self.files.path()).args(arguments.split_whitespace());
         command
     }
 
@@ -79,9 +74,7 @@ impl Site {
         let file = self.files.path().join("http.yml");
         fs::write(&file, format!("tls_config: {{{tls}}}")).expect("the folder is ours");
         let mut command = heartprobe();
-        command
-            .args(["ping", "-c1", "-t4s", "--http", URL, "--http.config.file"])
-            .arg(file);
+        command.args(["ping", "-c1", "-t4s", "--http", URL, "--http.config.file"]).arg(file);
         let mut ping = Process::start(&self.net.monitor, &mut command);
         let is_up = ping.exit(after(40)).success();
         let printed = ping.stdout() + &ping.stderr();
@@ -91,9 +84,7 @@ impl Site {
 
     /// Returns the output for a healthy server that expires with this certificate.
     fn up_until(&self, name: &str) -> String {
-        let end = self.openssl(&format!(
-            "x509 -noout -enddate -dateopt iso_8601 -in {name}.pem"
-        ));
+        let end = self.openssl(&format!("x509 -noout -enddate -dateopt iso_8601 -in {name}.pem"));
         end.trim().replace("notAfter=", UP).replace(' ', "T")
     }
 }
@@ -102,24 +93,13 @@ impl Site {
 fn old_certificates_are_accepted_only_without_verification() {
     require_root!("openssl");
     let site = Site::new();
-    site.openssl(&format!(
-        "req -new -nodes {P256} -subj /CN=v1 -keyout v1.key -out v1.csr"
-    ));
+    site.openssl(&format!("req -new -nodes {P256} -subj /CN=v1 -keyout v1.key -out v1.csr"));
     site.openssl("x509 -req -in v1.csr -signkey v1.key -out v1.pem");
     site.certify("short", &format!("-newkey rsa:1024 {NAME}"));
-    site.certify(
-        "p521",
-        &format!("-newkey ec -pkeyopt ec_paramgen_curve:P-521 {NAME}"),
-    );
+    site.certify("p521", &format!("-newkey ec -pkeyopt ec_paramgen_curve:P-521 {NAME}"));
     // Newer versions of OpenSSL make no certificates of version 1 in this way.
-    let is_version_1 = site
-        .openssl("x509 -noout -text -in v1.pem")
-        .contains("Version: 1");
-    let v1 = if is_version_1 {
-        "set insecure_skip_verify"
-    } else {
-        "another name"
-    };
+    let is_version_1 = site.openssl("x509 -noout -text -in v1.pem").contains("Version: 1");
+    let v1 = if is_version_1 { "set insecure_skip_verify" } else { "another name" };
     for (name, options, verified) in [
         ("v1", "-tls1_3", v1),
         ("v1", "-tls1_2", v1),
@@ -160,28 +140,15 @@ fn self_signed_certificate_is_verified_by_its_own_file() {
     site.certify("own", &format!("{P256} {NAME}"));
     site.concatenate("replaced.pem", &["own"]);
     site.certify("own", &format!("{P256} {NAME}"));
-    site.certify(
-        "client",
-        &format!("{P256} {NAME} -addext extendedKeyUsage=clientAuth"),
-    );
+    site.certify("client", &format!("{P256} {NAME} -addext extendedKeyUsage=clientAuth"));
     site.openssl("x509 -in own.pem -signkey own.key -days -1 -out expired.pem");
     for (name, options, tls, expected) in [
         ("own", "", "ca_file: own.pem", UP),
         ("own", "-tls1_2", "ca_file: own.pem", UP),
-        (
-            "own",
-            "",
-            "ca_file: own.pem, server_name: other.test",
-            "for another name",
-        ),
+        ("own", "", "ca_file: own.pem, server_name: other.test", "for another name"),
         ("own", "", "ca_file: replaced.pem", "unknown authority"),
         ("own", "", "server_name: 198.19.0.1", "unknown authority"),
-        (
-            "own",
-            "-cert expired.pem",
-            "ca_file: expired.pem",
-            "has expired",
-        ),
+        ("own", "-cert expired.pem", "ca_file: expired.pem", "has expired"),
         ("client", "", "ca_file: client.pem", "is invalid"),
     ] {
         let _server = site.serve(name, options);
@@ -220,11 +187,7 @@ fn expiry_is_that_of_the_certificates_that_the_chain_needs() {
         (&["long-issuer"], &["expired-root", "root"], "leaf"),
         (&["long-issuer"], &["short-root", "namesake"], "short-root"),
         (&["short-issuer", "cross"], &["root"], "short-issuer"),
-        (
-            &["long-issuer", "short-root"],
-            &["short-root"],
-            "short-root",
-        ),
+        (&["long-issuer", "short-root"], &["short-root"], "short-root"),
     ] {
         site.concatenate("chain.pem", sent);
         site.concatenate("ca.pem", trusted);
@@ -245,17 +208,11 @@ fn chain_that_rustls_cannot_verify_gets_its_true_reason() {
         ("CA:FALSE -sha384", UP),
         ("CA:FALSE -sha512", "ECDSA with SHA-512"),
         ("CA:FALSE -sha1", "such as SHA-1"),
-        (
-            "CA:FALSE -addext certificatePolicies=critical,2.5.29.32.0",
-            "a critical extension",
-        ),
+        ("CA:FALSE -addext certificatePolicies=critical,2.5.29.32.0", "a critical extension"),
         ("CA:TRUE", "has CA:TRUE"),
     ] {
         let issuer = "-CA root.pem -CAkey root.key";
-        site.certify(
-            "leaf",
-            &format!("{P256} {NAME} {issuer} -addext basicConstraints={options}"),
-        );
+        site.certify("leaf", &format!("{P256} {NAME} {issuer} -addext basicConstraints={options}"));
         let _server = site.serve("leaf", "");
         site.expect("ca_file: root.pem", cause);
     }
@@ -293,9 +250,7 @@ fn reload_reads_the_authorities_of_the_system() {
     let _server = site.serve("own", "");
     site.concatenate("system.pem", &["other"]);
     let (mut program, system) = (heartprobe(), site.files.path().join("system.pem"));
-    program
-        .env("SSL_CERT_FILE", &system)
-        .env_remove("SSL_CERT_DIR");
+    program.env("SSL_CERT_FILE", &system).env_remove("SSL_CERT_DIR");
     let config = fleet(&[URL]).replace("80ms", "200ms") + "    probe: http\n    flapping: off\n";
     let daemon = Daemon::run_by(program, &site.net.monitor, &config);
     daemon.until_state(URL, State::Zombie);

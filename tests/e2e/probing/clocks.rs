@@ -56,11 +56,7 @@ fn clocks_are_shown_as_far_as_they_can_be(receive: &str) {
             value(scrape, "clock_offset_seconds").is_some_and(|off| off > least && off < most)
         });
         assert_eq!(ways(&scrape), [None; 2]);
-        assert_eq!(
-            scrape.state(HOST),
-            Some(State::Up),
-            "no clock decides anything"
-        );
+        assert_eq!(scrape.state(HOST), Some(State::Up), "no clock decides anything");
     }
 
     host.now(told(0));

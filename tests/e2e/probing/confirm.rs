@@ -60,18 +60,13 @@ fn silent_host_is_dead_long_before_three_intervals() {
     });
     assert_eq!(host.pings() - before, 3, "one of the schedule, two more");
     assert_eq!(dead.missed(HOST), Some(3));
-    assert_eq!(
-        (dead.changes_to("critical"), dead.changes_to("dead")),
-        (1, 1)
-    );
+    assert_eq!((dead.changes_to("critical"), dead.changes_to("dead")), (1, 1));
 
     // The dead are pinged as seldom as all others.
     sleep(INTERVAL + TIMEOUT);
     assert!(host.pings() - before <= 5, "{}", host.pings() - before);
     host.now(answer());
-    daemon.until("it is back", INTERVAL + SLACK, |scrape| {
-        scrape.state(HOST) == Some(State::Up)
-    });
+    daemon.until("it is back", INTERVAL + SLACK, |scrape| scrape.state(HOST) == Some(State::Up));
 }
 
 #[test]
@@ -148,10 +143,7 @@ fn death_is_known_within_seven_seconds() {
         daemon.until("it is dead", Duration::from_secs(7), |scrape| {
             scrape.state(HOST) == Some(State::Dead)
         });
-        println!(
-            "died {wait} ms after a ping, dead {} ms later",
-            death.elapsed().as_millis()
-        );
+        println!("died {wait} ms after a ping, dead {} ms later", death.elapsed().as_millis());
         host.now(answer());
     }
 }

@@ -30,19 +30,14 @@ fn expect(daemon: &Daemon<'_>, target: &str, state: State, cause: &str) {
     let is_there = |scrape: &heartprobe_tests::metrics::Scrape| scrape.state(target) == Some(state);
     daemon.until(&format!("{target} is {state:?}"), after(20), is_there);
     let encoded: Vec<_> = target.bytes().map(|byte| format!("%{byte:02x}")).collect();
-    let page = daemon
-        .get(&format!("/api/v1/targets/test/{}", encoded.concat()))
-        .unwrap();
+    let page = daemon.get(&format!("/api/v1/targets/test/{}", encoded.concat())).unwrap();
     assert!(page.body.contains(cause), "{cause}: {}", page.body);
 }
 
 /// Returns how many TCP sockets of a namespace have the port of the servers at one end, without those that listen.
 fn sockets(namespace: &Namespace) -> usize {
     let tables = namespace.run("cat", &["/proc/net/tcp", "/proc/net/tcp6"]);
-    tables
-        .lines()
-        .filter(|line| line.contains(":1F90 ") && !line.contains(" 0A "))
-        .count()
+    tables.lines().filter(|line| line.contains(":1F90 ") && !line.contains(" 0A ")).count()
 }
 
 #[test]
@@ -51,19 +46,11 @@ fn open_port_is_up_closed_port_a_zombie_and_silence_death() {
     let net = Net::new();
     let servers = [SERVER, SERVER_V6].map(|at| Server::start(&net.fleet, at, None));
     // The list's port counts, and so few ports are enough.
-    net.monitor
-        .sysctl("net/ipv4/ip_local_port_range", "40000 40127");
+    net.monitor.sysctl("net/ipv4/ip_local_port_range", "40000 40127");
     let files = folder();
-    fs::write(
-        files.path().join("list.json"),
-        format!(r#"[{{"targets": ["{SERVER_V6}"]}}]"#),
-    )
-    .unwrap();
-    let keys = [
-        "probe: tcp",
-        "port: 22",
-        "file_sd_configs: [{files: [list.json]}]",
-    ];
+    fs::write(files.path().join("list.json"), format!(r#"[{{"targets": ["{SERVER_V6}"]}}]"#))
+        .unwrap();
+    let keys = ["probe: tcp", "port: 22", "file_sd_configs: [{files: [list.json]}]"];
     let config = group(&keys, &[SERVER, SILENT]);
     let daemon = Daemon::run_by_in(heartprobe_as_nobody(), files, &net.monitor, &config);
     for target in [SERVER, SERVER_V6] {
@@ -73,20 +60,10 @@ fn open_port_is_up_closed_port_a_zombie_and_silence_death() {
         assert!(rtt.is_some_and(|rtt| rtt > 0.0 && rtt < 0.2), "{rtt:?}");
         assert!(scrape.count("heartprobe_rtt_seconds_count", &[]) >= Some(3));
     }
-    expect(
-        &daemon,
-        SILENT,
-        State::Dead,
-        "no reply to 3 probes in a row",
-    );
+    expect(&daemon, SILENT, State::Dead, "no reply to 3 probes in a row");
 
     drop(servers);
-    expect(
-        &daemon,
-        SERVER,
-        State::Zombie,
-        "probe failed: connection refused",
-    );
+    expect(&daemon, SERVER, State::Zombie, "probe failed: connection refused");
     let daemon = daemon.restart_by(heartprobe_as_nobody(), Signal::TERM);
     expect(&daemon, SERVER, State::Zombie, "connection refused");
     daemon.holds(SERVER, State::Zombie, 4);
@@ -95,11 +72,9 @@ fn open_port_is_up_closed_port_a_zombie_and_silence_death() {
     };
     poll(after(40), incidents).expect("an incident");
 
-    net.fleet
-        .ip("route add table local blackhole 198.19.0.1/32");
+    net.fleet.ip("route add table local blackhole 198.19.0.1/32");
     expect(&daemon, SERVER, State::Dead, "probes in a row");
-    net.fleet
-        .ip("route del table local blackhole 198.19.0.1/32");
+    net.fleet.ip("route del table local blackhole 198.19.0.1/32");
     let _server = Server::start(&net.fleet, SERVER, None);
     daemon.until_state(SERVER, State::Up);
 
@@ -143,21 +118,14 @@ fn status_decides_and_secrets_stay_hidden() {
     server.answer(Answer::Status(404));
     expect(&daemon, SERVER, State::Zombie, "HTTP status 404");
     server.answer(Answer::Status(429));
-    let follows = || {
-        daemon
-            .get("/api/v1/targets")
-            .ok()
-            .filter(|page| page.body.contains("HTTP status 429"))
-    };
+    let follows =
+        || daemon.get("/api/v1/targets").ok().filter(|page| page.body.contains("HTTP status 429"));
     poll(after(2), follows).expect("the new status");
     assert_eq!(daemon.scrape().changes_to("dead"), 0);
     let pages = ["targets", "events", "incidents", "status"]
         .map(|page| daemon.get(&format!("/api/v1/{page}")).unwrap().body);
     let shown = pages.concat() + &daemon.metrics() + &daemon.log();
-    assert!(
-        shown.contains("HTTP status 503") && !shown.contains("sesame"),
-        "{shown}"
-    );
+    assert!(shown.contains("HTTP status 503") && !shown.contains("sesame"), "{shown}");
 }
 
 #[test]
@@ -170,34 +138,21 @@ fn certificates_are_verified_and_their_expiry_is_a_metric() {
     });
     let files = folder();
     fs::write(files.path().join("ca.pem"), VALID).unwrap();
-    let [valid, expired, plain] = [
-        "https://198.19.0.1/a",
-        "https://198.19.0.2/",
-        "https://198.19.0.3/",
-    ];
+    let [valid, expired, plain] =
+        ["https://198.19.0.1/a", "https://198.19.0.2/", "https://198.19.0.3/"];
     let config = |tls: &str| {
         let http = format!("http: {{tls_config: {{{tls}}}}}");
-        let config = group(
-            &["probe: http", "flapping: off", &http],
-            &[valid, expired, plain],
-        );
+        let config = group(&["probe: http", "flapping: off", &http], &[valid, expired, plain]);
         format!("metrics: {{detail: all}}\n{config}").replace("80ms", "200ms")
     };
     let trusting = config("ca_file: ca.pem, server_name: 127.0.0.1");
     let daemon = Daemon::run_in(files, &net.monitor, &trusting);
     expect(&daemon, valid, State::Up, "answers in time");
-    expect(
-        &daemon,
-        expired,
-        State::Zombie,
-        "the certificate has expired",
-    );
+    expect(&daemon, expired, State::Zombie, "the certificate has expired");
     expect(&daemon, plain, State::Zombie, "the answer is not TLS");
     let expiries = || {
-        let (name, scrape) = (
-            "heartprobe_target_certificate_expiry_timestamp_seconds",
-            daemon.scrape(),
-        );
+        let (name, scrape) =
+            ("heartprobe_target_certificate_expiry_timestamp_seconds", daemon.scrape());
         [valid, expired, plain].map(|target| scrape.count(name, &[("target", target)]))
     };
     assert_eq!(expiries(), [Some(VALID_UNTIL), Some(1_609_459_200), None]);
@@ -206,9 +161,7 @@ fn certificates_are_verified_and_their_expiry_is_a_metric() {
     daemon.reload(&trusting);
     daemon.until_logged("configuration reloaded");
     daemon.holds(valid, State::Up, 3);
-    let changes = daemon
-        .scrape()
-        .sum("heartprobe_state_changes_total", &[("state", "up")]);
+    let changes = daemon.scrape().sum("heartprobe_state_changes_total", &[("state", "up")]);
     assert_eq!(changes, 1, "{}", daemon.log());
 
     daemon.reload(&config("ca_file: ca.pem"));
@@ -275,17 +228,14 @@ fn host_that_limits_its_rejections_is_a_zombie_on_all_ports() {
     net.reject_pings(true);
     let reject = "table ip f { chain c { type filter hook input priority 0; tcp dport 8000-8019 reject; }; }";
     net.fleet.run("nft", &[reject]);
-    let targets: Vec<_> = (8000..8020)
-        .map(|port| format!("198.19.0.1:{port}"))
-        .collect();
+    let targets: Vec<_> = (8000..8020).map(|port| format!("198.19.0.1:{port}")).collect();
     let targets: Vec<_> = targets.iter().map(String::as_str).collect();
     let daemon = Daemon::run(&net.monitor, &group(&["probe: tcp"], &targets));
     daemon.until_targets(20, "zombie", after(20));
     let scrape = daemon.holds(targets[0], State::Zombie, 16);
     assert_eq!(scrape.changes_to("dead"), 0, "{}", daemon.log());
 
-    net.fleet
-        .ip("route add table local blackhole 198.19.0.1/32");
+    net.fleet.ip("route add table local blackhole 198.19.0.1/32");
     daemon.until_targets(20, "dead", after(30));
 }
 
@@ -296,18 +246,14 @@ fn monitor_without_ports_blames_no_host() {
     let _server = Server::start(&net.fleet, SERVER, None);
     let daemon = Daemon::run(&net.monitor, &group(&["probe: tcp"], &[SERVER]));
     daemon.until_state(SERVER, State::Up);
-    net.monitor
-        .sysctl("net/ipv4/ip_local_reserved_ports", "1024-65535");
+    net.monitor.sysctl("net/ipv4/ip_local_reserved_ports", "1024-65535");
     // Scrapes need a port, too.
     daemon.until_logged("no port is free");
     daemon.until_logged("unknown");
     net.monitor.sysctl("net/ipv4/ip_local_reserved_ports", "\n");
     let scrape = daemon.until_state(SERVER, State::Up);
     assert_eq!(
-        (
-            scrape.changes_to("unknown"),
-            scrape.sum("heartprobe_pings_missed_total", &[])
-        ),
+        (scrape.changes_to("unknown"), scrape.sum("heartprobe_pings_missed_total", &[])),
         (1, 0)
     );
 }
@@ -318,27 +264,18 @@ fn stalled_monitor_blames_no_server() {
     let net = Net::new();
     let _server = Server::start(&net.fleet, "0.0.0.0:8080", None);
     let tcp = "  - {name: tcp, probe: tcp, targets: ['198.19.1.0/26:8080']}\n";
-    let daemon = Daemon::run(
-        &net.monitor,
-        &(group(&["probe: http"], &["198.19.0.0/26:8080"]) + tcp),
-    );
+    let daemon =
+        Daemon::run(&net.monitor, &(group(&["probe: http"], &["198.19.0.0/26:8080"]) + tcp));
     daemon.until_targets(124, "up", after(8));
     for _ in 0..4 {
         daemon.signal(Signal::STOP);
         thread::sleep(2 * TIMEOUT);
         daemon.signal(Signal::CONT);
         let before = daemon.scrape().fate("ok");
-        daemon.until("it goes on", after(4), |scrape| {
-            scrape.fate("ok") > before + 124
-        });
+        daemon.until("it goes on", after(4), |scrape| scrape.fate("ok") > before + 124);
     }
     let scrape = daemon.scrape();
-    assert_eq!(
-        scrape.changes_to("critical") + scrape.changes_to("zombie"),
-        0,
-        "{}",
-        daemon.log()
-    );
+    assert_eq!(scrape.changes_to("critical") + scrape.changes_to("zombie"), 0, "{}", daemon.log());
 }
 
 #[test]
@@ -353,12 +290,7 @@ fn firewall_on_the_way_proves_no_life_and_the_path_is_traced() {
     daemon.until_state(target, State::Up);
     let reject = "add table ip f; add chain ip f c { type filter hook forward priority 0; }; add rule ip f c tcp dport 8080 reject";
     second.run("nft", &[reject]);
-    expect(
-        &daemon,
-        target,
-        State::Dead,
-        "ICMP error from 198.18.100.2: port unreachable",
-    );
+    expect(&daemon, target, State::Dead, "ICMP error from 198.18.100.2: port unreachable");
     daemon.until_logged("the path ends at 198.18.100.2, which says port unreachable");
 }
 
@@ -368,11 +300,7 @@ fn cluster_agrees_on_a_zombie_and_names_the_status() {
     let cluster = Cluster::new(2);
     let server = Server::start(&cluster.net.fleet, SERVER, None);
     let monitors = [0, 1].map(|number| {
-        let config = configure(
-            number,
-            &cluster.addresses(),
-            &group(&["probe: http"], &[SERVER]),
-        );
+        let config = configure(number, &cluster.addresses(), &group(&["probe: http"], &[SERVER]));
         cluster.start_by(heartprobe(), number, &config)
     });
     for monitor in &monitors {
@@ -393,25 +321,14 @@ fn monitor_that_does_not_observe_a_target_invents_no_cause() {
     server.answer(Answer::Status(500));
     let rest = format!("  observers: 2\n{}", group(&["probe: http"], &[SERVER]));
     let monitors = [0, 1, 2].map(|number| {
-        cluster.start_by(
-            heartprobe(),
-            number,
-            &configure(number, &cluster.addresses(), &rest),
-        )
+        cluster.start_by(heartprobe(), number, &configure(number, &cluster.addresses(), &rest))
     });
     let count = |cause| {
         let targets = |monitor: &Daemon<'_>| monitor.get("/api/v1/targets").unwrap().body;
-        monitors
-            .iter()
-            .filter(|monitor| targets(monitor).contains(cause))
-            .count()
+        monitors.iter().filter(|monitor| targets(monitor).contains(cause)).count()
     };
     let causes = || ["HTTP status 500", "only they show the reason"].map(count);
-    assert!(
-        poll(after(100), || (causes() == [2, 1]).then_some(())).is_some(),
-        "{:?}",
-        causes()
-    );
+    assert!(poll(after(100), || (causes() == [2, 1]).then_some(())).is_some(), "{:?}", causes());
 }
 
 #[test]
@@ -426,42 +343,21 @@ fn ping_command_connects_and_asks() {
     fs::write(&file, "tls_config: {insecure_skip_verify: true}").unwrap();
     let trusting = format!("--http --http.config.file {} 198.19.0.1", file.display());
     for (arguments, code, said) in [
-        (
-            "--tcp 198.19.0.1:8080",
-            0,
-            "connected to 198.19.0.1:8080: seq=2 rtt=",
-        ),
+        ("--tcp 198.19.0.1:8080", 0, "connected to 198.19.0.1:8080: seq=2 rtt="),
         ("--tcp 198.19.0.1:1", 1, "seq=1 connection refused"),
-        (
-            "--tcp -t 50ms 198.18.64.1:1",
-            1,
-            "2 pings, 0 pongs, 100% lost",
-        ),
+        ("--tcp -t 50ms 198.18.64.1:1", 1, "2 pings, 0 pongs, 100% lost"),
         ("--tcp 198.19.0.1", 2, "has no port"),
-        (
-            "--tcp --source-address 198.18.0.9 198.19.0.1:1",
-            1,
-            "2 could not be sent",
-        ),
-        (
-            "--http http://198.19.0.1:8080/a?sesame",
-            1,
-            "seq=2 HTTP status 404",
-        ),
+        ("--tcp --source-address 198.18.0.9 198.19.0.1:1", 1, "2 could not be sent"),
+        ("--http http://198.19.0.1:8080/a?sesame", 1, "seq=2 HTTP status 404"),
         ("--http https://198.19.0.1", 1, "unknown authority"),
         (&trusting, 0, "ms certificate_expiry=2126-11-24T17:02:53Z"),
     ] {
         let mut command = heartprobe();
-        command
-            .args(["ping", "-c2", "-i20ms"])
-            .args(arguments.split(' '));
+        command.args(["ping", "-c2", "-i20ms"]).args(arguments.split(' '));
         let mut ping = Process::start(&net.monitor, &mut command);
         let status = ping.exit(after(8));
         let printed = ping.stdout() + &ping.stderr();
         assert_eq!(status.code(), Some(code), "{arguments}: {printed}");
-        assert!(
-            printed.contains(said) && !printed.contains("sesame"),
-            "{arguments}: {printed}"
-        );
+        assert!(printed.contains(said) && !printed.contains("sesame"), "{arguments}: {printed}");
     }
 }

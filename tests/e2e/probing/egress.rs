@@ -26,18 +26,12 @@ fn groups(way: &str, keys: &str) -> String {
 /// Waits until the targets of all probes with this label are in this state.
 #[track_caller]
 fn until_all(daemon: &Daemon<'_>, way: &str, state: State) {
-    daemon.until(
-        &format!("{way} is {state:?}"),
-        after(12),
-        |scrape: &Scrape| {
-            let labels = [("way", way)];
-            let states = scrape.all("heartprobe_target_state", &labels);
-            states
-                .filter(|sample| State::of(sample.value as u64) == Some(state))
-                .count()
-                == PROBES.len()
-        },
-    );
+    daemon.until(&format!("{way} is {state:?}"), after(12), |scrape: &Scrape| {
+        let labels = [("way", way)];
+        let states = scrape.all("heartprobe_target_state", &labels);
+        states.filter(|sample| State::of(sample.value as u64) == Some(state)).count()
+            == PROBES.len()
+    });
 }
 
 #[test]
@@ -47,8 +41,7 @@ fn one_name_is_watched_by_both_families_with_their_own_source_and_dscp() {
     let _hosts = ["198.19.0.1", "2001:db8:1::1"].map(|host| Host::start(&net.fleet, host));
     let _server = Server::start(&net.fleet, "[::]:80", None);
     net.monitor.ip("addr add 198.18.0.9/24 dev hp0");
-    net.monitor
-        .ip("addr add 2001:db8::9/64 dev hp0 nodad preferred_lft 0");
+    net.monitor.ip("addr add 2001:db8::9/64 dev hp0 nodad preferred_lft 0");
     let dns = Dns::start(&net.monitor);
     dns.write("hosts", "198.19.0.1 a.example\n2001:db8:1::1 a.example\n");
     let rules = [
@@ -62,23 +55,11 @@ fn one_name_is_watched_by_both_families_with_their_own_source_and_dscp() {
     net.fleet.run("nft", &[&rules.join("; ")]);
     let config = [
         format!("engine: {}\ndscp: 10\n{DEFAULTS}", raw_engine()),
-        groups(
-            "four",
-            "source_address: 198.18.0.9, dscp: 46, targets: [a.example]",
-        ),
-        groups(
-            "six",
-            "address_family: ipv6, source_address: '2001:db8::9', targets: [a.example]",
-        ),
-        groups(
-            "marked",
-            "dscp: 10, source_address: '2001:db8::9', targets: [a.example]",
-        ),
+        groups("four", "source_address: 198.18.0.9, dscp: 46, targets: [a.example]"),
+        groups("six", "address_family: ipv6, source_address: '2001:db8::9', targets: [a.example]"),
+        groups("marked", "dscp: 10, source_address: '2001:db8::9', targets: [a.example]"),
         groups("usual", "targets: [a.example]"),
-        groups(
-            "foreign",
-            "source_address: 198.18.0.77, targets: [a.example]",
-        ),
+        groups("foreign", "source_address: 198.18.0.77, targets: [a.example]"),
     ];
     let daemon = Daemon::run_by(dns.heartprobe(), &net.monitor, &config.concat());
     for way in ["four", "six", "marked"] {
@@ -95,20 +76,15 @@ fn one_host_is_watched_over_two_uplinks() {
     let _host = Host::start(&net.fleet, "198.19.0.1");
     let _server = Server::start(&net.fleet, "198.19.0.1:80", None);
     let plug = || {
-        net.monitor.ip(&format!(
-            "link add up2 type veth peer name up2 netns {}",
-            net.fleet.name()
-        ));
+        net.monitor.ip(&format!("link add up2 type veth peer name up2 netns {}", net.fleet.name()));
         for (side, host) in [(&net.monitor, 1), (&net.fleet, 2)] {
             side.ip(&format!("addr add 198.18.2.{host}/24 dev up2"));
             side.ip("link set up2 up");
         }
         for interface in ["all", "up2"] {
-            net.monitor
-                .sysctl(&format!("net/ipv4/conf/{interface}/rp_filter"), "0");
+            net.monitor.sysctl(&format!("net/ipv4/conf/{interface}/rp_filter"), "0");
         }
-        net.monitor
-            .ip("route add 198.19.0.0/16 via 198.18.2.2 metric 200");
+        net.monitor.ip("route add 198.19.0.0/16 via 198.18.2.2 metric 200");
     };
     let config = [
         DEFAULTS.to_owned(),

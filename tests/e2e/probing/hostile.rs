@@ -31,22 +31,15 @@ fn changes_nothing(hostile: Hostile, fate: &str) {
         let before = daemon.until_state(HOST, State::Up);
 
         host.now(both(answer(), hostile()));
-        let counted = daemon.until(
-            &format!("three {fate} pongs (xdp: {xdp})"),
-            after(5),
-            |scrape| {
+        let counted =
+            daemon.until(&format!("three {fate} pongs (xdp: {xdp})"), after(5), |scrape| {
                 assert_eq!(scrape.state(HOST), Some(State::Up));
                 scrape.fate(fate) >= before.fate(fate) + 3
-            },
-        );
+            });
         daemon.holds(HOST, State::Up, 3);
         for other in ["late", "duplicate", "stale", "forged", "malformed"] {
             if other != fate {
-                assert_eq!(
-                    counted.fate(other),
-                    before.fate(other),
-                    "{other} in place of {fate}"
-                );
+                assert_eq!(counted.fate(other), before.fate(other), "{other} in place of {fate}");
             }
         }
 
@@ -79,10 +72,7 @@ fn pong_from_another_port_is_forged() {
 #[test]
 fn pong_from_another_host_is_forged() {
     require_root!();
-    changes_nothing(
-        || from_stranger(SocketAddr::from(([198, 19, 0, 66], 4862))),
-        "forged",
-    );
+    changes_nothing(|| from_stranger(SocketAddr::from(([198, 19, 0, 66], 4862))), "forged");
 }
 
 #[test]
@@ -90,10 +80,7 @@ fn log_names_the_source_of_forged_pongs() {
     require_root!();
     let stranger = SocketAddr::from(([198, 19, 0, 66], 4862));
     for (hostile, line) in [
-        (
-            wrong_key(),
-            "pongs from 198.19.0.1:4862 have an invalid signature".to_owned(),
-        ),
+        (wrong_key(), "pongs from 198.19.0.1:4862 have an invalid signature".to_owned()),
         (
             from_stranger(stranger),
             format!("{stranger} answers pings that were sent to 198.19.0.1:4862"),
@@ -137,10 +124,7 @@ fn oversized_pong_is_malformed() {
 #[test]
 fn foreign_protocol_is_malformed() {
     require_root!();
-    changes_nothing(
-        || tampered(|bytes| bytes[..4].copy_from_slice(b"STUN")),
-        "malformed",
-    );
+    changes_nothing(|| tampered(|bytes| bytes[..4].copy_from_slice(b"STUN")), "malformed");
 }
 
 #[test]
@@ -176,13 +160,8 @@ fn second_pong_of_a_ping_is_a_duplicate() {
     let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
     let before = daemon.until_state(HOST, State::Up);
     host.now(both(answer(), answer()));
-    let scrape = daemon.until("three duplicates", after(5), |scrape| {
-        scrape.fate("duplicate") >= 3
-    });
-    assert!(
-        scrape.pongs(HOST) <= scrape.pings(HOST),
-        "a ping is answered once"
-    );
+    let scrape = daemon.until("three duplicates", after(5), |scrape| scrape.fate("duplicate") >= 3);
+    assert!(scrape.pongs(HOST) <= scrape.pings(HOST), "a ping is answered once");
     daemon.holds(HOST, State::Up, 3);
     assert_eq!(daemon.scrape().changes(), before.changes());
 }
@@ -206,10 +185,7 @@ fn host_cannot_answer_for_another() {
     let victim = Host::start(&net.fleet, "198.19.0.2");
     victim.now(silent());
     // It holds the fleet's key and claims every pong for target 0 and target 1: one of them is not itself.
-    liar.now(both(
-        signed_lie(|pong| pong.target = 0),
-        signed_lie(|pong| pong.target = 1),
-    ));
+    liar.now(both(signed_lie(|pong| pong.target = 0), signed_lie(|pong| pong.target = 1)));
     let daemon = Daemon::run(&net.monitor, &fleet(&[HOST, "198.19.0.2"]));
     daemon.until_state("198.19.0.2", State::Dead);
     let scrape = daemon.holds("198.19.0.2", State::Dead, 3);

@@ -132,10 +132,7 @@ fn changes_nothing(wrong: fn(IcmpMessage) -> IcmpMessage, fate: &str) {
 fn reply_from_another_address_is_forged() {
     require_root!();
     changes_nothing(
-        |reply| IcmpMessage {
-            source: Ipv4Addr::new(198, 19, 0, 66),
-            ..reply
-        },
+        |reply| IcmpMessage { source: Ipv4Addr::new(198, 19, 0, 66), ..reply },
         "forged",
     );
 }
@@ -180,10 +177,7 @@ fn router_that_prohibits_pings_is_named_in_the_reason() {
         let daemon = Daemon::run(&net.monitor, &pinged(&["198.18.32.1"]));
         daemon.until_state("198.18.32.1", State::Dead);
         let said = daemon.until_logged("critical -> dead");
-        assert!(
-            said.contains("ICMP error from 198.18.0.2: prohibited"),
-            "{said}"
-        );
+        assert!(said.contains("ICMP error from 198.18.0.2: prohibited"), "{said}");
     }
 }
 
@@ -211,9 +205,7 @@ fn replies_to_another_program_are_ignored() {
         ping(ours ^ 0x8000).expect("there is a route");
         ping(ours).expect("there is a route");
     }
-    daemon.until("three malformed replies", after(4), |scrape| {
-        scrape.fate("malformed") == 3
-    });
+    daemon.until("three malformed replies", after(4), |scrape| scrape.fate("malformed") == 3);
     let scrape = daemon.holds(HOST, State::Up, 4);
     assert_eq!(scrape.fate("malformed"), 3, "{}", daemon.log());
 }
@@ -248,11 +240,7 @@ fn ping_command_supports_icmp() {
         net.monitor.sysctl(GROUPS, groups);
         let (code, said) = ping(heartprobe(), &[HOST, HOST_V6]);
         assert_eq!(code, Some(0), "{said}");
-        assert_eq!(
-            said.matches("2 pings, 2 pongs, 0% lost").count(),
-            2,
-            "{said}"
-        );
+        assert_eq!(said.matches("2 pings, 2 pongs, 0% lost").count(), 2, "{said}");
     }
     let (code, said) = ping(heartprobe(), &[HOST, "198.18.64.9"]);
     assert!(code == Some(1) && said.contains("100% lost"), "{said}");

@@ -21,11 +21,7 @@ fn cluster_changes_its_key_without_a_restart() {
             scrape.state(HOST) == Some(State::Dead)
         });
     }
-    let changes = || {
-        monitors
-            .each_ref()
-            .map(|monitor| monitor.scrape().changes())
-    };
+    let changes = || monitors.each_ref().map(|monitor| monitor.scrape().changes());
     let changed = changes();
 
     let interruptions = || {

@@ -31,9 +31,7 @@ fn until_summary(daemon: &Daemon<'_>, part: &str) -> String {
             .as_array()?
             .iter()
             .filter_map(|incident| incident["summary"].as_str());
-        summaries
-            .find(|summary| summary.contains(part))
-            .map(str::to_owned)
+        summaries.find(|summary| summary.contains(part)).map(str::to_owned)
     });
     summary.unwrap_or_else(|| panic!("no incident with {part:?}\n{}", daemon.log()))
 }
@@ -44,10 +42,8 @@ fn lossy_rack_is_one_incident_and_no_death() {
     let net = Net::new();
     let (fleet, files) = (Racks::start(&net, 4, 40), folder());
     let (messages, watched) = (files.path().join("messages"), host(1, 1));
-    let record = format!(
-        "[sh, -c, 'echo $HEARTPROBE_ACTION $HEARTPROBE_TO >> {}']",
-        messages.display()
-    );
+    let record =
+        format!("[sh, -c, 'echo $HEARTPROBE_ACTION $HEARTPROBE_TO >> {}']", messages.display());
     let config = format!(
         "defaults: {{{FAST}}}\nincidents: {{resolve_after: 2s}}\n\
          actions: [{{name: drain, states: [lossy], targets: [{watched}], at_most: 100%, command: {{start: {record}, end: {record}}}}}]\n{}",
@@ -55,12 +51,7 @@ fn lossy_rack_is_one_incident_and_no_death() {
     );
     let mut daemon = Daemon::run_in(files, &net.monitor, &config);
     until_all_up(&daemon, &fleet);
-    assert_eq!(
-        daemon
-            .scrape()
-            .count("heartprobe_target_lossy", &[("target", &watched)]),
-        Some(0)
-    );
+    assert_eq!(daemon.scrape().count("heartprobe_target_lossy", &[("target", &watched)]), Some(0));
 
     fleet.lose(&format!("ip daddr {}", rack(1)), 30);
     let incident = until_open(&daemon, &["loss rack=r01"]).remove(0);
@@ -68,12 +59,7 @@ fn lossy_rack_is_one_incident_and_no_death() {
     let lossy = daemon.until("the rack is lossy", WITHIN, |scrape| {
         scrape.sum("heartprobe_target_lossy", &[]) == 41
     });
-    assert!(
-        lossy
-            .metric("heartprobe_target_loss_ratio", &[("target", &watched)])
-            .unwrap()
-            > 0.03
-    );
+    assert!(lossy.metric("heartprobe_target_loss_ratio", &[("target", &watched)]).unwrap() > 0.03);
     let summary = until_summary(&daemon, "(41 of 41 hosts)");
     let percent: u32 = summary.split(' ').nth(2).unwrap().parse().unwrap();
     assert!((20..=40).contains(&percent), "{summary}");
@@ -86,26 +72,16 @@ fn lossy_rack_is_one_incident_and_no_death() {
     let listed = printed(&net.monitor, "targets --state lossy --group web");
     assert_eq!(listed.matches("% of pings").count(), 10, "{listed}");
     assert_eq!(daemon.scrape().changes_to("dead"), 0);
-    assert_eq!(
-        daemon.lines_with("incident opened").len(),
-        1,
-        "{}",
-        daemon.log()
-    );
+    assert_eq!(daemon.lines_with("incident opened").len(), 1, "{}", daemon.log());
 
     // Neither the action nor the incident ends.
     daemon = daemon.restart(Signal::TERM);
     until_all_up(&daemon, &fleet);
     assert!(daemon.scrape().sum("heartprobe_target_lossy", &[]) > 35);
-    assert_eq!(
-        until_open(&daemon, &["loss rack=r01"])[0]["id"],
-        incident["id"]
-    );
+    assert_eq!(until_open(&daemon, &["loss rack=r01"])[0]["id"], incident["id"]);
 
     fleet.stop_losing();
-    daemon.until("none is lossy", WITHIN, |scrape| {
-        scrape.sum("heartprobe_target_lossy", &[]) == 0
-    });
+    daemon.until("none is lossy", WITHIN, |scrape| scrape.sum("heartprobe_target_lossy", &[]) == 0);
     until_open(&daemon, &[]);
     until_recorded(&messages, &["start lossy", "end up"]);
     assert_eq!(daemon.lines_with("incident opened"), [""; 0]);
@@ -119,10 +95,7 @@ fn incident_names_the_only_path_that_loses() {
     fleet.lose("udp sport 41002", 100);
     let config = "source_ports: 4\nsource_port: 41000\ndefaults: {interval: 200ms, timeout: 200ms}\ngroups: [{name: web, targets: [198.19.0.1]}]";
     let daemon = Daemon::run(&net.monitor, config);
-    let summary = until_summary(
-        &daemon,
-        "% of pings on only one of 4 paths (source port 41002)",
-    );
+    let summary = until_summary(&daemon, "% of pings on only one of 4 paths (source port 41002)");
     assert!(summary.starts_with("198.19.0.1 loses "), "{summary}");
 }
 
@@ -130,9 +103,8 @@ fn incident_names_the_only_path_that_loses() {
 fn site_that_is_slower_than_usual_is_one_incident() {
     require_root!();
     let net = Net::new();
-    let hosts: Vec<_> = (1..=8)
-        .map(|number| Host::start(&net.fleet, &format!("198.19.0.{number}")))
-        .collect();
+    let hosts: Vec<_> =
+        (1..=8).map(|number| Host::start(&net.fleet, &format!("198.19.0.{number}"))).collect();
     let config = "\
         defaults: {interval: 1s, timeout: 1s, late_after: 1s}\n\
         incidents: {slow_after: 10s, slow_margin: 100ms, resolve_after: 0s}\n\
@@ -191,22 +163,13 @@ fn black_hole_is_one_incident_with_the_largest_size_that_passes() {
     fleet.lose("ip daddr 198.19.201.1 meta length > 1492", 100);
     let back = "add chain inet loss out { type filter hook output priority 0; }; add rule inet loss out ip6 saddr 2001:db8:1::1 meta length > 1280 drop";
     net.fleet.run("nft", &[back]);
-    for (scope, size) in [
-        ("rack=r01", 1_400),
-        ("198.19.201.1", 1_492),
-        ("2001:db8:1::1", 1_280),
-    ] {
+    for (scope, size) in [("rack=r01", 1_400), ("198.19.201.1", 1_492), ("2001:db8:1::1", 1_280)] {
         until_summary(
             &daemon,
             &format!("{scope} loses packets of 1500 bytes (packets of up to {size} bytes arrive)"),
         );
     }
-    assert_eq!(
-        daemon.lines_with("incident opened").len(),
-        3,
-        "{}",
-        daemon.log()
-    );
+    assert_eq!(daemon.lines_with("incident opened").len(), 3, "{}", daemon.log());
     fleet.stop_losing();
     until_open(&daemon, &[]);
 }
@@ -252,22 +215,10 @@ fn lost_heartbeats_are_repeated_and_make_no_zombie() {
         "defaults: {{{FAST}, session_timeout: 3500ms, beat_interval: 1s}}\ngroups: [{{name: web, services: [agent, job], targets: [{HOST}]}}]"
     );
     let daemon = Daemon::run(&net.monitor, &config);
-    let _agent = Process::start(
-        &net.fleet,
-        heartprobe().arg("agent").arg("--config.file").arg(&agent),
-    );
-    let beat = [
-        "beat",
-        "--to",
-        MONITOR,
-        "--host",
-        HOST,
-        "--service",
-        "job",
-        "--interval",
-        "1s",
-        "--ack",
-    ];
+    let _agent =
+        Process::start(&net.fleet, heartprobe().arg("agent").arg("--config.file").arg(&agent));
+    let beat =
+        ["beat", "--to", MONITOR, "--host", HOST, "--service", "job", "--interval", "1s", "--ack"];
     let _job = Process::start(&net.fleet, heartprobe().args(beat));
     let beats = |scrape: &heartprobe_tests::metrics::Scrape| {
         ["agent", "job"].map(|service| scrape.service("beats_total", HOST, service).unwrap_or(0))
@@ -282,19 +233,10 @@ fn lost_heartbeats_are_repeated_and_make_no_zombie() {
     });
     let table =
         "add table inet loss; add chain inet loss in { type filter hook input priority 0; }";
-    net.monitor
-        .run("nft", &[&format!("{table}; {}", rules.join("; "))]);
+    net.monitor.run("nft", &[&format!("{table}; {}", rules.join("; "))]);
     let enough = beats(&before).map(|count| count + 10);
     let after = daemon.until("ten more arrive", WITHIN, |scrape| {
-        beats(scrape)
-            .iter()
-            .zip(enough)
-            .all(|(&count, enough)| count >= enough)
+        beats(scrape).iter().zip(enough).all(|(&count, enough)| count >= enough)
     });
-    assert_eq!(
-        after.changes_to("zombie"),
-        before.changes_to("zombie"),
-        "{}",
-        daemon.log()
-    );
+    assert_eq!(after.changes_to("zombie"), before.changes_to("zombie"), "{}", daemon.log());
 }

@@ -18,12 +18,7 @@ const WITHIN: Duration = Duration::from_secs(90);
 fn filter(net: &Net, sets: &str, rules: &str) {
     let chain =
         format!("type filter hook prerouting priority 0; iifname != {WIRE} accept; {rules};");
-    net.fleet.run(
-        "nft",
-        &[&format!(
-            "table inet box {{ {sets} chain in {{ {chain} }}; }}"
-        )],
-    );
+    net.fleet.run("nft", &[&format!("table inet box {{ {sets} chain in {{ {chain} }}; }}")]);
 }
 
 fn pings(scrape: &Scrape) -> u64 {
@@ -41,11 +36,7 @@ fn policer_is_an_incident_of_loss_and_no_death() {
     let daemon = Daemon::run(&net.monitor, config);
     daemon.until("all are up", WITHIN, |scrape| scrape.targets("up") >= 379);
     // The hosts need 190 pings a second.
-    filter(
-        &net,
-        "",
-        "meta l4proto { udp, icmp } limit rate over 135/second burst 50 packets drop",
-    );
+    filter(&net, "", "meta l4proto { udp, icmp } limit rate over 135/second burst 50 packets drop");
     let before = daemon.scrape();
     let has_loss = || daemon.json("incidents")["incidents"][0]["kind"] == "loss";
     assert!(eventually(WITHIN, has_loss), "{}", daemon.log());
@@ -54,10 +45,7 @@ fn policer_is_an_incident_of_loss_and_no_death() {
     });
     assert_eq!(after.changes_to("dead"), 0, "{}", daemon.log());
     let retries = after.sum("heartprobe_retries_total", &[]);
-    assert!(
-        (1..=(pings(&after) - pings(&before)) / 3).contains(&retries),
-        "{retries}"
-    );
+    assert!((1..=(pings(&after) - pings(&before)) / 3).contains(&retries), "{retries}");
 }
 
 #[test]
@@ -111,12 +99,10 @@ fn replies_prove_a_link_that_no_route_names() {
     let net = Net::new();
     let reflector = reflect(&net.fleet);
     net.monitor.sysctl("net/ipv4/nexthop_compat_mode", "0");
-    for (id, gateway, prefix) in [
-        (4, "198.18.0.2", "198.19.0.0/16"),
-        (6, "2001:db8::2", "2001:db8:1::/48"),
-    ] {
-        net.monitor
-            .ip(&format!("nexthop add id {id} via {gateway} dev {WIRE}"));
+    for (id, gateway, prefix) in
+        [(4, "198.18.0.2", "198.19.0.0/16"), (6, "2001:db8::2", "2001:db8:1::/48")]
+    {
+        net.monitor.ip(&format!("nexthop add id {id} via {gateway} dev {WIRE}"));
         net.monitor.ip(&format!("route replace {prefix} nhid {id}"));
     }
     // The second prober has only dead hosts.

@@ -21,10 +21,7 @@ pub struct Nginx {
 impl Nginx {
     /// Creates the authority `root`, and starts nothing.
     pub fn new() -> Self {
-        let nginx = Self {
-            process: None,
-            files: folder(),
-        };
+        let nginx = Self { process: None, files: folder() };
         nginx.certify("root", "-days 900");
         nginx
     }
@@ -40,11 +37,8 @@ impl Nginx {
             "req -x509 -nodes {key} -subj /CN={name} -keyout {name}.key -out {name}.pem {options}"
         );
         let mut command = Command::new("openssl");
-        let output = command
-            .current_dir(self.files.path())
-            .args(arguments.split(' '))
-            .output()
-            .unwrap();
+        let output =
+            command.current_dir(self.files.path()).args(arguments.split(' ')).output().unwrap();
         assert!(output.status.success(), "{arguments}: {output:?}");
     }
 
@@ -56,18 +50,9 @@ impl Nginx {
     /// Issues a new certificate, and has the server load it. `place` is an address, or `any` for all others.
     pub fn install(&self, place: &str, issuer: &str, days: u32) {
         let usage = format!("-addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:{NAME}");
-        self.certify(
-            NAME,
-            &format!("-days {days} {usage} -CA {issuer}.pem -CAkey {issuer}.key"),
-        );
-        let parts = [
-            format!("{NAME}.key"),
-            format!("{NAME}.pem"),
-            format!("{issuer}.pem"),
-        ];
-        let identity = parts
-            .map(|part| fs::read_to_string(self.file(&part)).unwrap())
-            .concat();
+        self.certify(NAME, &format!("-days {days} {usage} -CA {issuer}.pem -CAkey {issuer}.key"));
+        let parts = [format!("{NAME}.key"), format!("{NAME}.pem"), format!("{issuer}.pem")];
+        let identity = parts.map(|part| fs::read_to_string(self.file(&part)).unwrap()).concat();
         fs::write(self.file(place), identity).unwrap();
         if let Some(process) = &self.process {
             process.signal(Signal::HUP);
@@ -94,21 +79,10 @@ impl Nginx {
         );
         fs::write(self.file("nginx.conf"), config).unwrap();
         let mut command = Command::new("nginx");
-        command
-            .args(["-e", "stderr", "-c", "nginx.conf", "-p"])
-            .arg(self.files.path());
-        let process = self
-            .process
-            .insert(Process::start(&net.fleet, &mut command).with_children());
-        let accepts = || {
-            net.monitor
-                .enter(|| TcpStream::connect("198.19.0.1:443").is_ok())
-        };
-        assert!(
-            eventually(Duration::from_secs(30), accepts),
-            "{}",
-            process.stderr()
-        );
+        command.args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(self.files.path());
+        let process = self.process.insert(Process::start(&net.fleet, &mut command).with_children());
+        let accepts = || net.monitor.enter(|| TcpStream::connect("198.19.0.1:443").is_ok());
+        assert!(eventually(Duration::from_secs(30), accepts), "{}", process.stderr());
     }
 
     /// Returns a group that makes a TLS handshake with each host of a network.

@@ -15,14 +15,9 @@ const HOSTS: [&str; 2] = ["198.19.0.3", "198.19.0.4"];
 
 /// Both hosts behind these switches, and the switches in a group of their own.
 fn behind(parents: &str) -> String {
-    let hosts = fleet(&HOSTS).replace(
-        "name: test",
-        &format!("name: test\n    parents: [{parents}]"),
-    );
-    format!(
-        "{hosts}  - {{name: core, targets: [{}]}}\n",
-        SWITCHES.join(", ")
-    )
+    let hosts =
+        fleet(&HOSTS).replace("name: test", &format!("name: test\n    parents: [{parents}]"));
+    format!("{hosts}  - {{name: core, targets: [{}]}}\n", SWITCHES.join(", "))
 }
 
 #[test]
@@ -30,14 +25,9 @@ fn hosts_behind_a_dead_switch_are_unknown_until_it_recovers() {
     require_root!();
     let net = Net::new();
     let all = [SWITCHES, HOSTS].concat();
-    let peers: Vec<_> = all
-        .iter()
-        .map(|host| Host::start(&net.fleet, host))
-        .collect();
-    let config = behind("core/198.19.0.1").replace(
-        "name: test",
-        "name: test\n    session_timeout: 1s\n    services: [web]",
-    );
+    let peers: Vec<_> = all.iter().map(|host| Host::start(&net.fleet, host)).collect();
+    let config = behind("core/198.19.0.1")
+        .replace("name: test", "name: test\n    session_timeout: 1s\n    services: [web]");
     let daemon = Daemon::run(&net.monitor, &config);
     let services = HOSTS.map(|host| Service::of(host, "web").start(&net.fleet));
     for host in HOSTS {
@@ -104,11 +94,8 @@ groups:
 ";
     let daemon = Daemon::run(&net.monitor, config);
     let up = [("state", "up")];
-    daemon.until("all are up", after(12), |scrape| {
-        scrape.sum("heartprobe_targets", &up) == 56
-    });
-    net.fleet
-        .ip("route add blackhole 198.19.1.0/24 table local");
+    daemon.until("all are up", after(12), |scrape| scrape.sum("heartprobe_targets", &up) == 56);
+    net.fleet.ip("route add blackhole 198.19.1.0/24 table local");
     let suspect = [("scope", "gateway"), ("name", "198.18.0.3 (hp0)")];
     let scrape = daemon.until("the gateway is the suspect", after(24), |scrape| {
         scrape.sum("heartprobe_mass_failure", &suspect) == 28
@@ -122,8 +109,7 @@ groups:
     }
     daemon.until_logged("hosts through gateway 198.18.0.3 (hp0) do not answer");
 
-    net.fleet
-        .ip("route del blackhole 198.19.1.0/24 table local");
+    net.fleet.ip("route del blackhole 198.19.1.0/24 table local");
     daemon.until("it answers again", after(12), |scrape| {
         scrape.all("heartprobe_mass_failure", &[]).count() == 0
             && scrape.sum("heartprobe_targets", &up) == 56

@@ -20,13 +20,7 @@ const OTHER: &str = "198.19.0.2";
 /// Answers what comes from the ports that this lets through.
 fn through(mut passes: impl FnMut(u16) -> bool + Send + 'static) -> Behaviour {
     let mut answer = answer();
-    Box::new(move |ping| {
-        if passes(ping.from.port()) {
-            answer(ping)
-        } else {
-            Vec::new()
-        }
-    })
+    Box::new(move |ping| if passes(ping.from.port()) { answer(ping) } else { Vec::new() })
 }
 
 #[test]
@@ -35,15 +29,11 @@ fn broken_path_is_reported_with_its_port_while_the_host_stays_up() {
     let net = Net::new();
     let host = Host::start(&net.fleet, HOST);
     let _other = Host::start(&net.fleet, OTHER);
-    let config = fleet(&[HOST, OTHER]).replace(
-        "interval: 250ms, timeout: 200ms",
-        "interval: 50ms, timeout: 50ms",
-    );
+    let config = fleet(&[HOST, OTHER])
+        .replace("interval: 250ms, timeout: 200ms", "interval: 50ms, timeout: 50ms");
     let config = config.replace("late_after: 80ms", "late_after: 40ms");
-    let daemon = Daemon::run(
-        &net.monitor,
-        &format!("source_ports: 4\nsource_port: 41000\n{config}"),
-    );
+    let daemon =
+        Daemon::run(&net.monitor, &format!("source_ports: 4\nsource_port: 41000\n{config}"));
     daemon.until_state(HOST, State::Up);
     let seen = Arc::new(Mutex::new(HashSet::new()));
     let ports = seen.clone();
@@ -55,23 +45,15 @@ fn broken_path_is_reported_with_its_port_while_the_host_stays_up() {
     let scrape = daemon.until("the path is told", after(24), |scrape| {
         scrape.metric("heartprobe_target_path_loss_ratio", &of_host) > Some(0.5)
     });
-    assert_eq!(
-        scrape.metric("heartprobe_target_path_source_port", &of_host),
-        Some(41_002.0)
-    );
+    assert_eq!(scrape.metric("heartprobe_target_path_source_port", &of_host), Some(41_002.0));
     assert_eq!(scrape.state(HOST), Some(State::Up));
     assert_eq!(scrape.changes_to("critical"), 0, "one miss at a time");
     let of_other = [("target", OTHER)];
-    assert_eq!(
-        scrape.metric("heartprobe_target_path_loss_ratio", &of_other),
-        None
-    );
+    assert_eq!(scrape.metric("heartprobe_target_path_loss_ratio", &of_other), None);
     assert_eq!(*seen.lock().unwrap(), (41_000..41_004).collect());
     host.now(answer());
     daemon.until("the path is well again", after(40), |scrape| {
-        scrape
-            .metric("heartprobe_target_path_loss_ratio", &of_host)
-            .is_none()
+        scrape.metric("heartprobe_target_path_loss_ratio", &of_host).is_none()
     });
 }
 
@@ -116,13 +98,9 @@ fn host_does_not_escape_to_a_port_that_it_has_just_used() {
         firewall.lock().unwrap().extend(is_stale.then_some(port));
         !is_stale
     }));
-    daemon.until("the first port has had trials", after(120), |_| {
-        refused.lock().unwrap().len() >= 5
-    });
+    daemon
+        .until("the first port has had trials", after(120), |_| refused.lock().unwrap().len() >= 5);
     daemon.holds(HOST, State::Up, 4);
     let refused = refused.lock().unwrap();
-    assert!(
-        refused.iter().all(|&port| port == refused[0]),
-        "{refused:?}"
-    );
+    assert!(refused.iter().all(|&port| port == refused[0]), "{refused:?}");
 }

@@ -30,15 +30,9 @@ fn two_probers_report_the_same_as_one() {
     require_root!();
     let net = Net::new();
     let hosts = HOSTS.map(|host| Host::start(&net.fleet, host));
-    let daemon = Daemon::run(
-        &net.monitor,
-        &config("probers: 2", "200ms", "198.18.64.0/23"),
-    );
+    let daemon = Daemon::run(&net.monitor, &config("probers: 2", "200ms", "198.18.64.0/23"));
     let threads = daemon.threads();
-    assert!(
-        threads.iter().any(|thread| thread == "prober-1"),
-        "{threads:?}"
-    );
+    assert!(threads.iter().any(|thread| thread == "prober-1"), "{threads:?}");
     for host in HOSTS {
         daemon.until_state(host, State::Up);
     }
@@ -53,11 +47,7 @@ fn two_probers_report_the_same_as_one() {
     }
 
     // Half of them go, and others come in their place.
-    daemon.reload(&config(
-        "probers: 2",
-        "200ms",
-        "198.18.65.0/24, 198.18.68.0/24",
-    ));
+    daemon.reload(&config("probers: 2", "200ms", "198.18.65.0/24, 198.18.68.0/24"));
     daemon.until("the new ones are dead, too", after, |scrape| {
         scrape.metric("heartprobe_targets", &dead) == Some(508.0)
     });
@@ -100,9 +90,7 @@ fn no_prober_is_added_beyond_the_cpu_quota() {
     let quota = Cgroup::with_one_cpu_of_time();
     let mut program = Command::new("sh");
     program.args(["-c", "echo $$ > \"$0\" && exec \"$@\""]);
-    program
-        .arg(quota.processes())
-        .arg(heartprobe().get_program());
+    program.arg(quota.processes()).arg(heartprobe().get_program());
     let daemon = Daemon::run_by(program, &net.monitor, &config("", "60ms", "198.18.64.0/18"));
     daemon.until("the quota is named", Duration::from_mins(1), |_| {
         !daemon.lines_with("may use no more CPUs").is_empty()

@@ -52,10 +52,7 @@ fn routers_are_pinged_by_stamp() {
         let scrape = daemon.holds(target, State::Up, 4);
         let offset = [("target", target)];
         let offset = scrape.metric("heartprobe_target_clock_offset_seconds", &offset);
-        assert!(
-            offset.is_some_and(|offset| offset.abs() < 0.2),
-            "{offset:?}"
-        );
+        assert!(offset.is_some_and(|offset| offset.abs() < 0.2), "{offset:?}");
     }
     for fate in ["duplicate", "stale", "forged", "malformed"] {
         assert_eq!(daemon.scrape().fate(fate), 0, "{fate}");

@@ -35,14 +35,10 @@ fn dead_host_has_the_end_of_its_path_in_the_reason() {
     let net = Net::new();
     let [second, third, host] = net.behind_routers();
     host.ip(&format!("addr add {}/24 dev hp0", HOSTS[1]));
-    net.monitor
-        .sysctl("net/ipv4/ping_group_range", "0 2147483647");
+    net.monitor.sysctl("net/ipv4/ping_group_range", "0 2147483647");
     let _reflector = Host::start(&host, HOSTS[0]);
-    let config = format!(
-        "{}  - {{name: bare, probe: icmp, targets: [{}]}}\n",
-        fleet(&HOSTS[..1]),
-        HOSTS[1]
-    );
+    let config =
+        format!("{}  - {{name: bare, probe: icmp, targets: [{}]}}\n", fleet(&HOSTS[..1]), HOSTS[1]);
     let daemon = Daemon::run_by(heartprobe_as_nobody(), &net.monitor, &config);
     for host in HOSTS {
         daemon.until_state(host, State::Up);

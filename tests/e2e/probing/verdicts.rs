@@ -25,21 +25,12 @@ fn answering_hosts_are_up_over_ipv4_and_ipv6() {
     for host in hosts {
         daemon.until_state(host, State::Up);
         let scrape = daemon.holds(host, State::Up, 4);
-        assert_eq!(
-            scrape.metric("heartprobe_target_up", &[("target", host)]),
-            Some(1.0)
-        );
+        assert_eq!(scrape.metric("heartprobe_target_up", &[("target", host)]), Some(1.0));
         let rtt = scrape.metric("heartprobe_target_rtt_seconds", &[("target", host)]);
-        assert!(
-            rtt.is_some_and(|rtt| rtt > 0.0 && rtt < TIMEOUT.as_secs_f64()),
-            "{rtt:?}"
-        );
+        assert!(rtt.is_some_and(|rtt| rtt > 0.0 && rtt < TIMEOUT.as_secs_f64()), "{rtt:?}");
     }
     let scrape = daemon.scrape();
-    assert_eq!(
-        scrape.count("heartprobe_targets", &[("group", "test"), ("state", "up")]),
-        Some(2)
-    );
+    assert_eq!(scrape.count("heartprobe_targets", &[("group", "test"), ("state", "up")]), Some(2));
     assert_eq!(scrape.changes(), 2, "each changed once, from pending to up");
 }
 
@@ -54,9 +45,8 @@ fn every_pong_is_counted_once_and_timed() {
         let name = "heartprobe_target_rtt_histogram_seconds_count";
         scrape.count(name, &[("target", HOST)])
     };
-    let scrape = daemon.until("ten pings answered and judged", after(11), |scrape| {
-        of_target(scrape) >= Some(10)
-    });
+    let scrape = daemon
+        .until("ten pings answered and judged", after(11), |scrape| of_target(scrape) >= Some(10));
     // The last ones may not be judged yet.
     let pongs = scrape.pongs(HOST).map(|pongs| pongs.saturating_sub(2));
     assert!(of_target(&scrape) >= pongs, "{pongs:?}");
@@ -66,10 +56,7 @@ fn every_pong_is_counted_once_and_timed() {
     });
     assert!(host.pings() >= 10);
     let timed = scrape.count("heartprobe_rtt_seconds_count", &[("group", "test")]);
-    assert!(
-        timed >= Some(10) && timed <= Some(host.pings()),
-        "{timed:?}"
-    );
+    assert!(timed >= Some(10) && timed <= Some(host.pings()), "{timed:?}");
 }
 
 #[test]
@@ -85,10 +72,7 @@ fn critical_host_is_not_up() {
     host.now(silent());
     let critical = daemon.until_state(HOST, State::Critical);
     assert!(critical.missed(HOST) >= Some(2));
-    assert_eq!(
-        critical.metric("heartprobe_target_up", &[("target", HOST)]),
-        Some(0.0)
-    );
+    assert_eq!(critical.metric("heartprobe_target_up", &[("target", HOST)]), Some(0.0));
 }
 
 #[test]
@@ -104,23 +88,12 @@ fn dead_host_is_critical_first_and_recovers() {
         scrape.state(HOST) == Some(State::Dead)
     });
     // The first ping missed may have been sent at the very moment of death, the third two intervals later.
-    assert!(
-        death.elapsed() >= INTERVAL * 2 + TIMEOUT / 2,
-        "too soon: {:?}",
-        death.elapsed()
-    );
+    assert!(death.elapsed() >= INTERVAL * 2 + TIMEOUT / 2, "too soon: {:?}", death.elapsed());
 
     host.now(answer());
     let up = daemon.until_state(HOST, State::Up);
     assert_eq!(up.missed(HOST), Some(0));
-    assert_eq!(
-        (
-            up.changes_to("critical"),
-            up.changes_to("dead"),
-            up.changes_to("up")
-        ),
-        (1, 1, 2)
-    );
+    assert_eq!((up.changes_to("critical"), up.changes_to("dead"), up.changes_to("up")), (1, 1, 2));
 }
 
 #[test]
@@ -132,11 +105,7 @@ fn slow_host_is_overloaded_until_it_recovers() {
     host.now(slow(LATE));
     let overloaded = daemon.until_state(HOST, State::Overloaded);
     let of_target = [("target", HOST)];
-    assert_eq!(
-        overloaded.metric("heartprobe_target_up", &of_target),
-        Some(1.0),
-        "it serves"
-    );
+    assert_eq!(overloaded.metric("heartprobe_target_up", &of_target), Some(1.0), "it serves");
     assert!(overloaded.count("heartprobe_target_late_total", &of_target) >= Some(2));
     assert!(overloaded.fate("late") >= 2);
 
@@ -176,9 +145,7 @@ fn host_with_high_load_is_overloaded_and_its_boots_are_counted() {
     host.now(silent());
     daemon.until_state(HOST, State::Dead);
     host.now(told(9_100, 2));
-    daemon.until("it is back", after(6), |scrape| {
-        scrape.changes_to("up") == 2
-    });
+    daemon.until("it is back", after(6), |scrape| scrape.changes_to("up") == 2);
     let scrape = daemon.until_state(HOST, State::Overloaded);
     assert_eq!(value(&scrape, "boots_total"), Some(1.0));
 }
@@ -251,21 +218,13 @@ fn groups_and_overrides_have_their_own_policy() {
     daemon.until_state("198.19.0.3", State::Overloaded);
     daemon.until_state("198.19.0.2", State::Up);
     let targets = |group: &str, state: &str| {
-        daemon
-            .scrape()
-            .count("heartprobe_targets", &[("group", group), ("state", state)])
+        daemon.scrape().count("heartprobe_targets", &[("group", group), ("state", state)])
     };
     assert_eq!(
-        (
-            targets("strict", "overloaded"),
-            targets("patient", "overloaded")
-        ),
+        (targets("strict", "overloaded"), targets("patient", "overloaded")),
         (Some(1), Some(1))
     );
-    assert_eq!(
-        (targets("strict", "up"), targets("patient", "up")),
-        (Some(0), Some(1))
-    );
+    assert_eq!((targets("strict", "up"), targets("patient", "up")), (Some(0), Some(1)));
 }
 
 #[test]
@@ -283,12 +242,7 @@ fn flapping_host_is_logged_once() {
         daemon.until_state(HOST, State::Dead);
     }
     let flapping = [("target", HOST)];
-    assert_eq!(
-        daemon
-            .scrape()
-            .metric("heartprobe_target_flapping", &flapping),
-        Some(1.0)
-    );
+    assert_eq!(daemon.scrape().metric("heartprobe_target_flapping", &flapping), Some(1.0));
     // When this is logged, so would be all before it.
     hosts[1].now(silent());
     daemon.until_logged(&format!("{other}: critical -> dead"));
@@ -333,9 +287,6 @@ fn incident_of_slow_hosts_says_that_replies_come_after_the_timeout() {
             Duration::from_mins(1),
         );
         let host = crate::paging::incidents::json(&daemon, "targets/test/198.19.0.1");
-        assert!(
-            host["overdue_rtt_seconds"].as_f64() >= Some(1.299),
-            "{host}"
-        );
+        assert!(host["overdue_rtt_seconds"].as_f64() >= Some(1.299), "{host}");
     }
 }

@@ -67,37 +67,25 @@ fn a_host_that_others_reach_is_critical_until_it_dies(net: &Net, witnesses: &[&s
     let host = Host::start(&net.fleet, HOST);
     let daemon = run(net, witnesses);
     let well = daemon.scrape();
-    assert_eq!(
-        requests(&well, "reached"),
-        0,
-        "nobody is asked as long as all is well"
-    );
+    assert_eq!(requests(&well, "reached"), 0, "nobody is asked as long as all is well");
 
     host.now(answer_all_but(&[MONITOR]));
     daemon.until_state(HOST, State::Critical);
     let line = daemon.until_logged("up -> critical: this monitor cannot reach the host, but 198.1");
     assert!(line.contains(" can\""), "{line}");
     daemon.holds(HOST, State::Critical, 12);
-    let found = daemon
-        .get("/api/v1/targets/test/198.19.0.1")
-        .expect("it answers");
-    assert!(
-        found.body.contains("cannot reach the host, but 198.1"),
-        "{}",
-        found.body
-    );
+    let found = daemon.get("/api/v1/targets/test/198.19.0.1").expect("it answers");
+    assert!(found.body.contains("cannot reach the host, but 198.1"), "{}", found.body);
 
     host.now(silent());
-    let dead = daemon.until("it is dead in time", after(3), |scrape| {
-        scrape.state(HOST) == Some(State::Dead)
-    });
+    let dead = daemon
+        .until("it is dead in time", after(3), |scrape| scrape.state(HOST) == Some(State::Dead));
     assert!(requests(&dead, "reached") >= 3 && requests(&dead, "silent") >= 1);
 
     // It is back for others alone.
     host.now(answer_all_but(&[MONITOR]));
-    daemon.until("others reach it", after(12), |scrape| {
-        scrape.state(HOST) == Some(State::Critical)
-    });
+    daemon
+        .until("others reach it", after(12), |scrape| scrape.state(HOST) == Some(State::Critical));
     host.now(answer());
     daemon.until_state(HOST, State::Up);
     assert_eq!(daemon.scrape().changes_to("dead"), 1, "{}", daemon.log());
@@ -183,13 +171,10 @@ fn old_reflectors_delay_no_verdict() {
     }
     let daemon = run(&net, &WITNESSES);
     host.now(silent());
-    daemon.until("it is dead in time", after(3), |scrape| {
-        scrape.state(HOST) == Some(State::Dead)
-    });
+    daemon.until("it is dead in time", after(3), |scrape| scrape.state(HOST) == Some(State::Dead));
     let within = Duration::from_secs(10) + SLACK;
-    let scrape = daemon.until("all have been given up", within, |scrape| {
-        requests(scrape, "unanswered") >= 3
-    });
+    let scrape = daemon
+        .until("all have been given up", within, |scrape| requests(scrape, "unanswered") >= 3);
     assert_eq!(requests(&scrape, "reached"), 0);
     // Nobody is asked again.
     let asked = requests(&scrape, "unanswered");
@@ -207,10 +192,7 @@ struct Sender(UdpSocket);
 
 impl Sender {
     fn new(net: &Net) -> Self {
-        let socket = net
-            .monitor
-            .enter(|| UdpSocket::bind("0.0.0.0:0"))
-            .expect("a free port");
+        let socket = net.monitor.enter(|| UdpSocket::bind("0.0.0.0:0")).expect("a free port");
         let timeout = socket.set_read_timeout(Some(SLACK * 2));
         timeout.expect("it is a valid timeout");
         Self(socket)
@@ -218,18 +200,13 @@ impl Sender {
 
     fn send(&self, packet: &Packet) {
         let to = (WITNESSES[0], 4862);
-        self.0
-            .send_to(&packet.to_bytes(), to)
-            .expect("the witness is there");
+        self.0.send_to(&packet.to_bytes(), to).expect("the witness is there");
     }
 
     fn receive(&self) -> Message {
         let mut bytes = [0; 2 * LEN];
         let (length, from) = self.0.recv_from(&mut bytes).expect("an answer comes");
-        assert_eq!(
-            from,
-            SocketAddr::new(WITNESSES[0].parse().expect("an address"), 4862)
-        );
+        assert_eq!(from, SocketAddr::new(WITNESSES[0].parse().expect("an address"), 4862));
         let packet = Packet::from_bytes(&bytes[..length]).expect("a message");
         packet.message().expect("a message")
     }
@@ -273,20 +250,11 @@ fn forged_old_and_replayed_requests_are_ignored() {
 
     let first = request(1).message(1).encode(&key);
     monitor.send(&first);
-    assert_eq!(
-        read_report(&monitor.receive()),
-        Some((1, WitnessResult::Reached))
-    );
+    assert_eq!(read_report(&monitor.receive()), Some((1, WitnessResult::Reached)));
     assert_eq!(host.pings(), 1);
 
-    let old = WitnessRequest {
-        time: unix_time() - 60_000_000_000,
-        ..request(2)
-    };
-    let elsewhere = WitnessRequest {
-        boot: pong.boot ^ 1,
-        ..request(3)
-    };
+    let old = WitnessRequest { time: unix_time() - 60_000_000_000, ..request(2) };
+    let elsewhere = WitnessRequest { boot: pong.boot ^ 1, ..request(3) };
     for wrong in [
         first,
         request(4).message(1).encode(&Key::from_bytes([8; 16])),
@@ -297,9 +265,6 @@ fn forged_old_and_replayed_requests_are_ignored() {
     }
     // What comes next would come after the answers to those.
     stranger.send(&request(5).message(1).encode(&key));
-    assert_eq!(
-        read_report(&stranger.receive()),
-        Some((5, WitnessResult::Reached))
-    );
+    assert_eq!(read_report(&stranger.receive()), Some((5, WitnessResult::Reached)));
     assert_eq!(host.pings(), 2);
 }

@@ -53,36 +53,22 @@ fn replace_in(file: &Path, old: &str, new: &str) {
 fn copy_storage(to: &Path) {
     const SAVED_AT: u128 = 1_798_250_053_754_715_524;
     const CLOCK_OFFSET: u128 = 1_798_246_434_017_618_503;
-    output(
-        Command::new("cp")
-            .arg("-RT")
-            .arg(released("storage"))
-            .arg(to),
-    );
+    output(Command::new("cp").arg("-RT").arg(released("storage")).arg(to));
 
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_nanos();
     let verdicts = to.join("verdicts.json");
-    output(
-        Command::new("gzip")
-            .arg("-d")
-            .arg(to.join("verdicts.json.gz")),
-    );
+    output(Command::new("gzip").arg("-d").arg(to.join("verdicts.json.gz")));
     for time in [SAVED_AT, CLOCK_OFFSET] {
         let moved = time + now - SAVED_AT;
         replace_in(&verdicts, &time.to_string(), &moved.to_string());
     }
     output(Command::new("gzip").arg(verdicts));
 
-    for (old, new) in [
-        ("2026-12-26T01:54:05Z", "1 minute ago"),
-        ("2026-12-26T03:54:05Z", "2 hours"),
-    ] {
+    for (old, new) in
+        [("2026-12-26T01:54:05Z", "1 minute ago"), ("2026-12-26T03:54:05Z", "2 hours")]
+    {
         let new = output(Command::new("date").args(["-u", "+\"%FT%TZ\"", "-d", new]));
-        replace_in(
-            &to.join("maintenance.json"),
-            &format!("\"{old}\""),
-            new.trim(),
-        );
+        replace_in(&to.join("maintenance.json"), &format!("\"{old}\""), new.trim());
     }
 }
 
@@ -94,8 +80,7 @@ fn until_webhook(receiver: &TcpListener, id: &str) -> Option<()> {
         stream.set_read_timeout(Some(WITHIN)).unwrap();
         let lines = BufReader::new(stream).lines().map_while(Result::ok);
         let mut head = lines.take_while(|line| !line.is_empty());
-        head.any(|line| line.eq_ignore_ascii_case(&format!("webhook-id: {id}")))
-            .then_some(())
+        head.any(|line| line.eq_ignore_ascii_case(&format!("webhook-id: {id}"))).then_some(())
     })
 }
 
@@ -233,10 +218,8 @@ fn released_metrics_are_documented() {
 fn field_schema<'a>(description: &'a Value, schema: &'a Value, name: &str) -> Option<&'a Value> {
     let reference = schema["$ref"].as_str();
     let referenced = reference.and_then(|path| description.pointer(path.trim_start_matches('#')));
-    let combined = ["allOf", "anyOf", "oneOf"]
-        .into_iter()
-        .filter_map(|key| schema[key].as_array())
-        .flatten();
+    let combined =
+        ["allOf", "anyOf", "oneOf"].into_iter().filter_map(|key| schema[key].as_array()).flatten();
     let mut parts = referenced
         .into_iter()
         .chain(schema.get("items"))
@@ -287,8 +270,7 @@ fn released_routes_and_labels_are_served() {
 
     for subject in ["--host worker --service backup", "--job nightly"] {
         let mut beat = heartprobe();
-        beat.args(["beat", "--to", "127.0.0.1"])
-            .args(subject.split(' '));
+        beat.args(["beat", "--to", "127.0.0.1"]).args(subject.split(' '));
         let mut beat = Process::start(&net.monitor, &mut beat);
         assert!(beat.exit(WITHIN).success());
     }
@@ -329,20 +311,11 @@ fn second_monitor_without_a_storage_path_runs_without_storage() {
     let net = Net::new();
     let [files, var_lib, temporary] = [folder(), folder(), folder()];
     let config = files.path().join("heartprobe.yml");
-    fs::write(
-        &config,
-        "xdp: off\ngroups: [{name: a, targets: [127.0.0.1]}]",
-    )
-    .unwrap();
+    fs::write(&config, "xdp: off\ngroups: [{name: a, targets: [127.0.0.1]}]").unwrap();
     let start = |address: &str| {
         // The default folder of this machine stays untouched.
         let mut run = Command::new("unshare");
-        run.args([
-            "--mount",
-            "sh",
-            "-c",
-            r#"mount --bind "$0" /var/lib && exec "$@""#,
-        ]);
+        run.args(["--mount", "sh", "-c", r#"mount --bind "$0" /var/lib && exec "$@""#]);
         run.arg(var_lib.path()).arg(heartprobe().get_program());
         run.args(["run", "--web.listen-address", address, "--config.file"]);
         run.arg(&config).env("TMPDIR", temporary.path());

@@ -43,46 +43,34 @@ fn serve(mut client: &TcpStream) -> Option<()> {
     let mut request = BufReader::new(client);
     let lines = request.by_ref().lines().map_while(Result::ok);
     let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
-    let length = head
-        .iter()
-        .find_map(|line| line.strip_prefix("content-length: "));
+    let length = head.iter().find_map(|line| line.strip_prefix("content-length: "));
     let mut body = vec![0; length.map_or(0, |length| length.parse().unwrap())];
     request.read_exact(&mut body).ok()?;
     let path = head.first()?.split(' ').nth(1)?.strip_prefix("/api/v1/")?;
     let (status, answer) = match answer(path, &body) {
         Ok(answer) => (200, answer),
-        Err((status, detail)) => (
-            status,
-            json!({"title": null, "status": status, "detail": detail}),
-        ),
+        Err((status, detail)) => {
+            (status, json!({"title": null, "status": status, "detail": detail}))
+        }
     };
-    write!(
-        client,
-        "HTTP/1.1 {status} Answer\r\nConnection: close\r\n\r\n{answer}\n"
-    )
-    .ok()
+    write!(client, "HTTP/1.1 {status} Answer\r\nConnection: close\r\n\r\n{answer}\n").ok()
 }
 
 fn answer(path: &str, body: &[u8]) -> Result<Value, (u16, String)> {
     let (path, query) = path.split_once('?').unwrap_or((path, ""));
-    let query: Vec<_> = query
-        .split('&')
-        .filter_map(|pair| pair.split_once('='))
-        .collect();
+    let query: Vec<_> = query.split('&').filter_map(|pair| pair.split_once('=')).collect();
     let value = |name| query.iter().find(|pair| pair.0 == name).map(|pair| pair.1);
     let number = |name, usual: u64| value(name).map_or(usual, |text| text.parse().unwrap());
     let accept = |known: &str| match query
         .iter()
         .find(|pair| !known.split(' ').any(|name| name == pair.0))
     {
-        Some((name, _)) => Err((
-            400,
-            format!("{name}: unknown field `{name}`, expected one of {known}"),
-        )),
-        None if value("state").is_some_and(|states| states.contains("lossy")) => Err((
-            400,
-            r#"state: unknown state "lossy"; the states are pending, up"#.to_owned(),
-        )),
+        Some((name, _)) => {
+            Err((400, format!("{name}: unknown field `{name}`, expected one of {known}")))
+        }
+        None if value("state").is_some_and(|states| states.contains("lossy")) => {
+            Err((400, r#"state: unknown state "lossy"; the states are pending, up"#.to_owned()))
+        }
         None => Ok(()),
     };
     Ok(match path {
@@ -156,20 +144,14 @@ fn times(mut row: Value) -> Value {
         "availability": 0.75, "outages": 2, "up_seconds": 180.0, "down_seconds": 60.0, "unknown_seconds": 5.0,
         "mean_outage_seconds": 30.0, "longest_outage_seconds": 40.0,
     });
-    row.as_object_mut()
-        .unwrap()
-        .extend(times.as_object().unwrap().clone());
+    row.as_object_mut().unwrap().extend(times.as_object().unwrap().clone());
     row
 }
 
 /// Runs a command that must end with this exit code, and returns its output and its log.
 #[track_caller]
 fn run(url: &str, arguments: &str, code: i32) -> [String; 2] {
-    let output = heartprobe()
-        .args(arguments.split(' '))
-        .args(["--url", url])
-        .output()
-        .unwrap();
+    let output = heartprobe().args(arguments.split(' ')).args(["--url", url]).output().unwrap();
     assert_eq!(output.status.code(), Some(code), "{arguments}: {output:?}");
     [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap())
 }
@@ -189,9 +171,7 @@ fn events_of_an_old_monitor_are_printed() {
     assert_eq!(run(&url, "events --csv --limit 5", 0)[0].lines().count(), 6);
 
     let follower = Process::start_here(heartprobe().args(["events", "--follow", "--url", &url]));
-    let shown = poll(WITHIN, || {
-        follower.stdout().contains("web-1500").then_some(())
-    });
+    let shown = poll(WITHIN, || follower.stdout().contains("web-1500").then_some(()));
     assert!(shown.is_some(), "{}", follower.stderr());
 }
 
@@ -213,21 +193,14 @@ fn report_of_an_old_monitor_has_only_its_figures() {
     let [csv, log] = run(&url, "report --csv --limit 5", 0);
     assert_eq!((csv.lines().count(), &*log), (3 + 5, ""));
     let [table, _] = run(&url, "report", 0);
-    assert!(
-        table.contains("\nweb ") && !table.contains("\nall "),
-        "{table}"
-    );
+    assert!(table.contains("\nweb ") && !table.contains("\nall "), "{table}");
 }
 
 #[test]
 fn top_shows_the_hosts_of_an_old_monitor() {
     require_root!();
     let net = Net::new();
-    start_at(
-        net.monitor
-            .enter(|| TcpListener::bind(Daemon::web()))
-            .unwrap(),
-    );
+    start_at(net.monitor.enter(|| TcpListener::bind(Daemon::web())).unwrap());
     Screen::open(&net).until("listed-host");
 }
 
@@ -243,10 +216,7 @@ fn new_commands_and_flags_say_that_the_monitor_is_too_old() {
         ("report --by site", "\"by\""),
         ("report --objective 99 --csv", "\"objective\""),
         ("targets --state lossy", "\"lossy\""),
-        (
-            "maintenance add web-1 --for 1h --reason fan --start 2h",
-            "\"start\"",
-        ),
+        ("maintenance add web-1 --for 1h --reason fan --start 2h", "\"start\""),
     ] {
         let [output, log] = run(&url, arguments, 2);
         assert!(

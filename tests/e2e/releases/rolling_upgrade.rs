@@ -76,12 +76,8 @@ struct Trial<'net> {
 fn incidents(monitor: &Daemon<'_>) -> BTreeMap<String, String> {
     let page = monitor.json("incidents");
     let all = page["incidents"].as_array().unwrap().iter();
-    all.map(|one| {
-        ["scope", "id"]
-            .map(|field| one[field].as_str().unwrap().to_owned())
-            .into()
-    })
-    .collect()
+    all.map(|one| ["scope", "id"].map(|field| one[field].as_str().unwrap().to_owned()).into())
+        .collect()
 }
 
 impl<'net> Trial<'net> {
@@ -134,9 +130,7 @@ impl<'net> Trial<'net> {
             });
             self.until("incidents keep their ids", || {
                 let own = incidents(monitor);
-                self.open
-                    .iter()
-                    .all(|(scope, id)| own.get(scope) == Some(id))
+                self.open.iter().all(|(scope, id)| own.get(scope) == Some(id))
             });
         }
     }
@@ -155,17 +149,14 @@ impl<'net> Trial<'net> {
             let first = id(&self.monitors[0]);
             first.is_some() && self.monitors.iter().all(|monitor| id(monitor) == first)
         });
-        self.open
-            .insert(scope.to_owned(), id(&self.monitors[0]).unwrap());
+        self.open.insert(scope.to_owned(), id(&self.monitors[0]).unwrap());
     }
 
     /// Starts the flaky pager for as long as it takes to get the queued page of a scope.
     fn expect_queued_page(&self, scope: &str) {
         let pager = self.fleet.start_pager(FLAKY_PAGER);
         let page = format!("start critical {scope}:");
-        self.until(&format!("the queued {page}"), || {
-            !pager.with(&page).is_empty()
-        });
+        self.until(&format!("the queued {page}"), || !pager.with(&page).is_empty());
     }
 
     /// Kills hosts, and expects their page and restarts despite what happens `meanwhile`.
@@ -203,13 +194,8 @@ impl<'net> Trial<'net> {
     #[track_caller]
     fn run(&self, number: usize, version: Version, arguments: &str, code: i32) -> String {
         let namespace = self.fleet.cluster.namespace(number);
-        let output = namespace.enter(|| {
-            version
-                .program()
-                .args(arguments.split(' '))
-                .output()
-                .unwrap()
-        });
+        let output =
+            namespace.enter(|| version.program().args(arguments.split(' ')).output().unwrap());
         assert_eq!(
             output.status.code(),
             Some(code),
@@ -223,10 +209,7 @@ impl<'net> Trial<'net> {
         for version in [Version::Old, Version::New] {
             let run = |arguments: &str, code, expected: &str| {
                 let printed = self.run(number, version, arguments, code);
-                assert!(
-                    printed.contains(expected),
-                    "{version:?} {arguments}: {printed}"
-                );
+                assert!(printed.contains(expected), "{version:?} {arguments}: {printed}");
             };
             run("status --nagios", 2, "HEARTPROBE CRITICAL");
             run("incidents --since 1h", 0, "rack=r1");
@@ -275,12 +258,7 @@ fn upgrade_and_rollback_during_an_outage_repeat_and_hide_nothing() {
     require_root!("nginx", "openssl", "postgres");
     let cluster = Cluster::new(3);
     let mut trial = Trial::start(&cluster);
-    trial.run(
-        0,
-        Version::Old,
-        "maintenance add rack=r4 --for 1h --reason cabling",
-        0,
-    );
+    trial.run(0, Version::Old, "maintenance add rack=r4 --for 1h --reason cabling", 0);
     trial.fleet.run_job("false");
     trial.until_paged("job=backup");
     trial.kill(hosts_of(1), "rack=r1", |_| {});

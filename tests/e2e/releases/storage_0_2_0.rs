@@ -40,9 +40,7 @@ const OPEN: [(&str, &str); 3] = [
 ];
 
 fn released(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("e2e/releases/storage_0_2_0")
-        .join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("e2e/releases/storage_0_2_0").join(name)
 }
 
 pub fn run(command: &mut Command) {
@@ -57,50 +55,33 @@ pub fn replace_in(file: &Path, old: &str, new: &str) {
 
 /// Copies the storage, and moves what expires: the verdicts get this age, and maintenance lasts for years.
 fn copy_storage(to: &Path, age: Duration) {
-    run(Command::new("cp")
-        .arg("-RT")
-        .arg(released("storage"))
-        .arg(to));
+    run(Command::new("cp").arg("-RT").arg(released("storage")).arg(to));
     // Its time says until when the history is complete, and git does not keep it.
     let events = File::open(to.join("events/1798521702257.events")).unwrap();
-    events
-        .set_modified(SystemTime::UNIX_EPOCH + Duration::from_nanos(STOPPED))
-        .unwrap();
+    events.set_modified(SystemTime::UNIX_EPOCH + Duration::from_nanos(STOPPED)).unwrap();
 
     let saved = (SystemTime::UNIX_EPOCH + age).elapsed().unwrap().as_nanos() as u64;
     let verdicts = to.join("verdicts.json");
-    run(Command::new("gzip")
-        .arg("-d")
-        .arg(to.join("verdicts.json.gz")));
+    run(Command::new("gzip").arg("-d").arg(to.join("verdicts.json.gz")));
     for time in [STOPPED, CLOCK_OFFSET] {
-        replace_in(
-            &verdicts,
-            &time.to_string(),
-            &(time + saved - STOPPED).to_string(),
-        );
+        replace_in(&verdicts, &time.to_string(), &(time + saved - STOPPED).to_string());
     }
     run(Command::new("gzip").arg(verdicts));
 
-    replace_in(
-        &to.join("maintenance.json"),
-        "2026-12-29T07:21:48Z",
-        "2100-01-01T00:00:00Z",
-    );
+    replace_in(&to.join("maintenance.json"), "2026-12-29T07:21:48Z", "2100-01-01T00:00:00Z");
 }
 
 /// Starts the fleet as it was left, and a monitor on the storage in `files`. The rule writes its messages to a file there.
 fn resume(net: &Net, files: tempfile::TempDir) -> (Process, Daemon<'_>) {
     let reflector = Process::start(&net.fleet, heartprobe().arg("reflect"));
     for hosts in [DEAD_RACK, DEAD_HOST] {
-        net.fleet
-            .ip(&format!("route add blackhole {hosts} table local"));
+        net.fleet.ip(&format!("route add blackhole {hosts} table local"));
     }
     let config = fs::read_to_string(released("storage/heartprobe.yml")).unwrap();
     // A new period counts from now, so no job is overdue however old these files get.
-    let config = config.replace("every: 30d", "every: 31d").replace(
-        "/tmp/messages",
-        files.path().join("messages").to_str().unwrap(),
-    );
+    let config = config
+        .replace("every: 30d", "every: 31d")
+        .replace("/tmp/messages", files.path().join("messages").to_str().unwrap());
     (reflector, Daemon::run_in(files, &net.monitor, &config))
 }
 
@@ -114,11 +95,7 @@ pub fn assert_has(answer: &Value, released: &Value, place: &str) {
             }
         }
         Value::Array(items) => {
-            assert_eq!(
-                answer.as_array().map(Vec::len),
-                Some(items.len()),
-                "{place}: {answer:#}"
-            );
+            assert_eq!(answer.as_array().map(Vec::len), Some(items.len()), "{place}: {answer:#}");
             for (number, item) in items.iter().enumerate() {
                 assert_has(&answer[number], item, &format!("{place} {number}"));
             }
@@ -146,9 +123,7 @@ fn assert_continued(daemon: &Daemon<'_>) {
         let [before, now] = [&before, &now].map(|scrape| {
             let wanted = [("id", id)];
             let samples = scrape.all("heartprobe_incident_affected", &wanted);
-            samples
-                .map(|sample| (sample.labels.clone(), sample.value))
-                .collect::<Vec<_>>()
+            samples.map(|sample| (sample.labels.clone(), sample.value)).collect::<Vec<_>>()
         });
         assert_eq!(now, before, "other labels would be another alert");
     }
@@ -171,16 +146,11 @@ fn incidents_continue_after(age: Duration) {
     assert_continued(&daemon);
 
     for hosts in [DEAD_RACK, DEAD_HOST] {
-        net.fleet
-            .ip(&format!("route del blackhole {hosts} table local"));
+        net.fleet.ip(&format!("route del blackhole {hosts} table local"));
     }
     let mut beat = heartprobe();
     beat.args("beat --to 127.0.0.1 --job backup".split(' '));
-    assert!(
-        Process::start(&net.monitor, &mut beat)
-            .exit(WITHIN)
-            .success()
-    );
+    assert!(Process::start(&net.monitor, &mut beat).exit(WITHIN).success());
     until_open(&daemon, &[]);
     let all = json(&daemon, "incidents?since=2026-12-29T05:22:10Z");
     let mut ids: Vec<_> = all["incidents"]
@@ -192,15 +162,10 @@ fn incidents_continue_after(age: Duration) {
     ids.sort_unstable();
     assert_eq!(ids, [OPEN[2].1, OPEN[0].1, OPEN[1].1], "{all:#}");
     let text = || fs::read_to_string(&messages).unwrap_or_default();
-    poll(WITHIN, || {
-        (text().lines().count() >= OPEN.len()).then_some(())
-    });
+    poll(WITHIN, || (text().lines().count() >= OPEN.len()).then_some(()));
     let mut sent: Vec<_> = text().lines().map(str::to_owned).collect();
     sent.sort_unstable();
-    assert_eq!(
-        sent,
-        ["end job=backup", "end rack=r1", "end target=web/198.19.2.3"]
-    );
+    assert_eq!(sent, ["end job=backup", "end rack=r1", "end target=web/198.19.2.3"]);
 }
 
 #[test]
@@ -227,10 +192,7 @@ fn storage_of_0_2_0_is_opened_whole() {
     for (path, released) in answers.as_object().unwrap() {
         assert_has(&json(&daemon, path), released, path);
     }
-    assert!(
-        daemon.scrape().pongs("198.19.3.2") > Some(140),
-        "counters go on"
-    );
+    assert!(daemon.scrape().pongs("198.19.3.2") > Some(140), "counters go on");
     daemon.logged_once("2 targets keep their verdicts");
     for complaint in ["cannot use", "set aside", "too old", "damaged"] {
         assert_eq!(daemon.lines_with(complaint), [""; 0]);
@@ -263,15 +225,8 @@ fn damage_to_the_storage_is_logged_and_named_in_answers() {
     let report = json(&daemon, &format!("report?{time}"));
     let graph = json(&daemon, &format!("latency?group=web&step=1m&{time}"));
     for name in [events, roster, incidents, latency] {
-        let note = if name == latency {
-            &graph["damage"]
-        } else {
-            &report["missing"]
-        };
-        assert!(
-            note.to_string().contains(&is_damaged(name)),
-            "{name}: {note}"
-        );
+        let note = if name == latency { &graph["damage"] } else { &report["missing"] };
+        assert!(note.to_string().contains(&is_damaged(name)), "{name}: {note}");
         daemon.logged_once(&is_damaged(name));
     }
 }

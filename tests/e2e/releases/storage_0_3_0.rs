@@ -41,36 +41,23 @@ pub struct Recording {
 
 impl Recording {
     fn file(&self, name: &str) -> PathBuf {
-        repository("tests/e2e/releases")
-            .join(self.folder)
-            .join(name)
+        repository("tests/e2e/releases").join(self.folder).join(name)
     }
 }
 
 /// Copies the storage, makes its verdicts fresh, and returns its configuration.
 fn copy_storage(recording: &Recording, to: &Path) -> String {
-    run(Command::new("cp")
-        .arg("-RT")
-        .arg(recording.file("storage"))
-        .arg(to));
+    run(Command::new("cp").arg("-RT").arg(recording.file("storage")).arg(to));
     // Its time says until when the history is complete, and git does not keep it.
     for events in fs::read_dir(to.join("events")).unwrap() {
         let events = File::open(events.unwrap().path()).unwrap();
-        events
-            .set_modified(UNIX_EPOCH + Duration::from_nanos(recording.stopped))
-            .unwrap();
+        events.set_modified(UNIX_EPOCH + Duration::from_nanos(recording.stopped)).unwrap();
     }
     let now = UNIX_EPOCH.elapsed().unwrap().as_nanos() as u64;
     let verdicts = to.join("verdicts.json");
-    run(Command::new("gzip")
-        .arg("-d")
-        .arg(to.join("verdicts.json.gz")));
+    run(Command::new("gzip").arg("-d").arg(to.join("verdicts.json.gz")));
     for time in [recording.stopped, recording.clock_offset] {
-        replace_in(
-            &verdicts,
-            &time.to_string(),
-            &(time + now - recording.stopped).to_string(),
-        );
+        replace_in(&verdicts, &time.to_string(), &(time + now - recording.stopped).to_string());
     }
     run(Command::new("gzip").arg(verdicts));
     let config = fs::read_to_string(to.join("heartprobe.yml")).unwrap();
@@ -82,12 +69,9 @@ fn copy_storage(recording: &Recording, to: &Path) -> String {
 
 /// Returns the labels and values of the open incidents. Other labels would be another alert.
 fn alerts(scrape: &Scrape) -> Vec<String> {
-    let open = scrape
-        .all("heartprobe_incident_affected", &[])
-        .filter(|sample| sample.value > 0.0);
-    let mut alerts: Vec<_> = open
-        .map(|sample| format!("{:?} {}", sample.labels, sample.value))
-        .collect();
+    let open = scrape.all("heartprobe_incident_affected", &[]).filter(|sample| sample.value > 0.0);
+    let mut alerts: Vec<_> =
+        open.map(|sample| format!("{:?} {}", sample.labels, sample.value)).collect();
     alerts.sort();
     alerts
 }
@@ -105,15 +89,11 @@ fn storage_of_0_3_0_is_opened_whole_and_its_incidents_continue() {
 
 pub fn assert_continued(recording: &Recording) {
     let (net, files) = (Net::new(), folder());
-    let (config, messages) = (
-        copy_storage(recording, files.path()),
-        files.path().join("messages"),
-    );
+    let (config, messages) = (copy_storage(recording, files.path()), files.path().join("messages"));
     let _reflector = reflect(&net.fleet);
     let _shop = Server::start(&net.fleet, "198.19.4.1:443", Some(VALID));
     for hosts in [DEAD_RACK, "198.19.2.3", "198.19.3.5", "198.19.3.6"] {
-        net.fleet
-            .ip(&format!("route add blackhole {hosts} table local"));
+        net.fleet.ip(&format!("route add blackhole {hosts} table local"));
     }
     let daemon = Daemon::run_in(files, &net.monitor, &config);
     // Longer than it takes to judge every host, to open an incident, and to resolve one.
@@ -127,22 +107,13 @@ pub fn assert_continued(recording: &Recording) {
     let behind = daemon.json(&format!("events?state=unknown&until={}", recording.until));
     assert_eq!(behind["events"][0]["behind"], true);
     let scrape = daemon.scrape();
-    assert_eq!(
-        alerts(&scrape),
-        alerts(&Scrape::parse(&read("metrics.txt")))
-    );
+    assert_eq!(alerts(&scrape), alerts(&Scrape::parse(&read("metrics.txt"))));
     assert!(scrape.pongs("198.19.3.2") > Some(190), "counters go on");
-    for complaint in [
-        "incident opened",
-        "cannot read",
-        "cannot use",
-        "set aside",
-        "too old",
-        "damaged",
-    ] {
+    for complaint in
+        ["incident opened", "cannot read", "cannot use", "set aside", "too old", "damaged"]
+    {
         assert_eq!(daemon.lines_with(complaint), [""; 0]);
     }
-    net.fleet
-        .ip(&format!("route del blackhole {DEAD_RACK} table local"));
+    net.fleet.ip(&format!("route del blackhole {DEAD_RACK} table local"));
     until_recorded(&messages, &["end rack=r1"]);
 }

@@ -146,11 +146,7 @@ const PAIRS: &[(&str, &str, &str, Expected)] = &[
 ];
 
 fn address(target: &str) -> String {
-    let host = if target.starts_with(['/', ':']) {
-        "198.19.0.1"
-    } else {
-        ""
-    };
+    let host = if target.starts_with(['/', ':']) { "198.19.0.1" } else { "" };
     format!("{host}{target}")
 }
 
@@ -166,10 +162,7 @@ fn start_servers(net: &Net) -> (Nginx, Dns) {
     let dns = Dns::start(&net.monitor);
     dns.set("shop.test", "198.19.0.1");
     dns.set("blog.test", "198.19.0.3");
-    dns.write(
-        "hosts",
-        "198.19.0.4 several.test\n198.19.0.5 several.test\n",
-    );
+    dns.write("hosts", "198.19.0.4 several.test\n198.19.0.5 several.test\n");
     (nginx, dns)
 }
 
@@ -192,17 +185,9 @@ fn import(nginx: &Nginx) -> String {
     let modules = MODULES.replace("ROOT", nginx.file("root.pem").to_str().unwrap());
     fs::write(nginx.file("blackbox.yml"), modules).unwrap();
     fs::write(nginx.file("list.json"), half(1).to_string()).unwrap();
-    fs::write(
-        nginx.file("prometheus.yml"),
-        json!({"scrape_configs": [job]}).to_string(),
-    )
-    .unwrap();
+    fs::write(nginx.file("prometheus.yml"), json!({"scrape_configs": [job]}).to_string()).unwrap();
     let files = ["prometheus.yml", "blackbox.yml"].map(|file| nginx.file(file));
-    let output = heartprobe()
-        .args(["import", "blackbox"])
-        .args(files)
-        .output()
-        .unwrap();
+    let output = heartprobe().args(["import", "blackbox"]).args(files).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).unwrap()
 }
@@ -212,16 +197,10 @@ fn imported_modules_give_the_results_of_blackbox_exporter() {
     require_root!("prometheus-blackbox-exporter", "nginx", "openssl");
     let net = Net::new();
     let (nginx, dns) = start_servers(&net);
-    let _breaks_off = http::serve(
-        &net.fleet,
-        "198.19.0.1:82".parse().unwrap(),
-        |mut stream| {
-            let answer = b"HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\nall is well";
-            let _ = stream
-                .read(&mut [0; 1000])
-                .and_then(|_| stream.write_all(answer));
-        },
-    );
+    let _breaks_off = http::serve(&net.fleet, "198.19.0.1:82".parse().unwrap(), |mut stream| {
+        let answer = b"HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\nall is well";
+        let _ = stream.read(&mut [0; 1000]).and_then(|_| stream.write_all(answer));
+    });
     let config = import(&nginx);
     let daemon = Daemon::run_by(dns.heartprobe(), &net.monitor, &config);
     let mut command = dns.program("prometheus-blackbox-exporter");
@@ -230,20 +209,11 @@ fn imported_modules_give_the_results_of_blackbox_exporter() {
         .arg(nginx.file("blackbox.yml"));
     let exporter = Process::start(&net.monitor, &mut command);
     let ask = |path: &str| http::get(&net.monitor, EXPORTER.parse().unwrap(), path);
-    assert!(
-        eventually(WITHIN, || ask("/").is_ok()),
-        "{}",
-        exporter.stderr()
-    );
+    assert!(eventually(WITHIN, || ask("/").is_ok()), "{}", exporter.stderr());
     let of_exporter = PAIRS.iter().map(|(module, target, host, _)| {
-        let page = ask(&format!(
-            "/probe?module={module}&hostname={host}&target={}",
-            address(target)
-        ));
-        Scrape::parse(&page.unwrap().body)
-            .count("probe_success", &[])
-            .unwrap()
-            == 1
+        let page =
+            ask(&format!("/probe?module={module}&hostname={host}&target={}", address(target)));
+        Scrape::parse(&page.unwrap().body).count("probe_success", &[]).unwrap() == 1
     });
     let of_exporter: Vec<_> = of_exporter.collect();
 
@@ -270,11 +240,8 @@ fn imported_modules_give_the_results_of_blackbox_exporter() {
             }
         };
         if !is_right {
-            writeln!(
-                wrong,
-                "{module} {target} {host}: probe_success is {is_up}: {listed:?}"
-            )
-            .unwrap();
+            writeln!(wrong, "{module} {target} {host}: probe_success is {is_up}: {listed:?}")
+                .unwrap();
         }
     }
     assert!(wrong.is_empty(), "{wrong}{config}");

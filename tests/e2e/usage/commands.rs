@@ -50,14 +50,8 @@ fn reflector_answers_from_the_pinged_address() {
     let net = Net::new();
     let _reflector = start(&net.fleet, &["reflect"]);
     // All of them are addresses of this one host.
-    let targets = [
-        HOST,
-        "198.19.77.7",
-        "198.18.0.2",
-        "2001:db8:1::1",
-        "2001:db8:1::77",
-        "2001:db8::2",
-    ];
+    let targets =
+        [HOST, "198.19.77.7", "198.18.0.2", "2001:db8:1::1", "2001:db8:1::77", "2001:db8::2"];
     let daemon = Daemon::run(&net.monitor, &fleet(&targets));
     for target in targets {
         daemon.until_state(target, State::Up);
@@ -78,12 +72,7 @@ fn kernel_reflector_answers_a_whole_prefix() {
         a_whole_prefix_is_up(&net, xdp);
     }
     reflector.signal(Signal::TERM);
-    assert_eq!(
-        reflector.exit(SLACK).code(),
-        Some(0),
-        "{}",
-        reflector.stderr()
-    );
+    assert_eq!(reflector.exit(SLACK).code(), Some(0), "{}", reflector.stderr());
     assert_eq!(xdp_mode(&net.fleet), None);
 }
 
@@ -100,11 +89,9 @@ fn kernel_reflector_answers_only_for_addresses_of_its_host() {
     let behind = ["198.18.64.1", "2001:db8:2::1"];
     let daemon = Daemon::run(&net.monitor, &fleet(&[behind[0], behind[1], HOST]));
     daemon.until_state(HOST, State::Up);
-    for (change, state) in [
-        (None, State::Dead),
-        (Some("add"), State::Up),
-        (Some("del"), State::Dead),
-    ] {
+    for (change, state) in
+        [(None, State::Dead), (Some("add"), State::Up), (Some("del"), State::Dead)]
+    {
         for host in behind {
             if let Some(change) = change {
                 net.fleet.ip(&format!("addr {change} {host} dev lo"));
@@ -172,10 +159,7 @@ fn keys_rotate_without_a_gap() {
     keygen(&new);
     let path = |key: &Path| key.to_str().unwrap().to_owned();
     // One host has both keys, as in the middle of a rotation: it takes either, and answers with the ping's.
-    let _both = start(
-        &net.fleet,
-        &["reflect", "--key", &path(&new), "--key", &path(&old)],
-    );
+    let _both = start(&net.fleet, &["reflect", "--key", &path(&new), "--key", &path(&old)]);
     let with = |keys: &str| format!("keys: {{{keys}}}\n{}", fleet(&[HOST]));
     let daemon = Daemon::run_in(folder, &net.monitor, &with("current: old"));
     daemon.until_state(HOST, State::Up);
@@ -237,15 +221,7 @@ fn ping_prints_each_pong_and_a_summary() {
     let ping = |hosts: &[&str]| {
         let mut command = heartprobe_as_nobody();
         command
-            .args([
-                "ping",
-                "--count",
-                "3",
-                "--interval",
-                "100ms",
-                "--timeout",
-                "500ms",
-            ])
+            .args(["ping", "--count", "3", "--interval", "100ms", "--timeout", "500ms"])
             .args(hosts);
         let mut process = Process::start(&net.monitor, &mut command);
         let code = process.exit(Duration::from_secs(10)).code();
@@ -255,19 +231,14 @@ fn ping_prints_each_pong_and_a_summary() {
     let (code, printed) = ping(&[HOST, "2001:db8:1::1"]);
     assert_eq!(code, Some(0), "{printed}");
     for host in [HOST, "2001:db8:1::1"] {
-        let pongs = printed
-            .lines()
-            .filter(|line| line.contains(host) && line.contains("seq="))
-            .count();
+        let pongs =
+            printed.lines().filter(|line| line.contains(host) && line.contains("seq=")).count();
         assert_eq!(pongs, 3, "{printed}");
     }
 
     let (code, printed) = ping(&[HOST, "198.19.0.2"]);
     assert_eq!(code, Some(1), "{printed}");
-    assert!(
-        printed.contains("100% loss") || printed.contains("100% lost"),
-        "{printed}"
-    );
+    assert!(printed.contains("100% loss") || printed.contains("100% lost"), "{printed}");
 
     let (code, printed) = ping(&["not a host"]);
     assert_eq!(code, Some(2), "{printed}");
@@ -365,11 +336,7 @@ actions:
         (&["list", "--dry-run"], 0, "is written without it"),
         (&["list", "--dry-run", "--end"], 0, "is written with it"),
         (&["restart"], 0, "done: runs: true"),
-        (
-            &["restart", "--end"],
-            0,
-            "nothing to do: command.end is not set",
-        ),
+        (&["restart", "--end"], 0, "nothing to do: command.end is not set"),
     ] {
         let (exited, said) = test(arguments);
         assert_eq!(exited, Some(code), "{arguments:?}: {said}");
@@ -388,16 +355,10 @@ fn check_config_and_run_accept_the_same_files() {
     let good = check(&fleet(&[HOST, "198.19.1.0/24"]));
     assert_eq!(good.status.code(), Some(0), "{good:?}");
     let said = String::from_utf8_lossy(&good.stdout).into_owned();
-    assert!(
-        said.contains("257") || said.contains("255"),
-        "it counts the targets: {said}"
-    );
+    assert!(said.contains("257") || said.contains("255"), "it counts the targets: {said}");
     // Four frames of 110 bytes and as many back, each second of 30 days; 17 series for each target.
     assert!(said.contains("2.3 GB"), "a host's month: {said}");
-    assert!(
-        said.contains("42 for 1 group, 4335 for 255 targets"),
-        "{said}"
-    );
+    assert!(said.contains("42 for 1 group, 4335 for 255 targets"), "{said}");
     assert!(!said.contains("confirmation"), "{said}");
     let beating = "groups: [{name: a, pings: off, session_timeout: 15s, services: [agent, {name: backup, session_timeout: 26h, beat_interval: 1h}], targets: [laptop-1, laptop-2]}]";
     let said = String::from_utf8_lossy(&check(beating).stdout).into_owned();
@@ -406,14 +367,8 @@ fn check_config_and_run_accept_the_same_files() {
         said.lines().any(fits)
     };
     assert!(has_line(&["a", "agent", "2", "5s", "10s", "15s"]), "{said}");
-    assert!(
-        has_line(&["a", "backup", "2", "1h", "2h", "1day2h"]),
-        "{said}"
-    );
-    assert!(
-        said.contains("heartbeats: 0.4 packets/s, 352.5 bit/s"),
-        "{said}"
-    );
+    assert!(has_line(&["a", "backup", "2", "1h", "2h", "1day2h"]), "{said}");
+    assert!(said.contains("heartbeats: 0.4 packets/s, 352.5 bit/s"), "{said}");
     assert!(said.contains(", 24 for 4 services"), "{said}");
     for (settings, is_warned) in [("", false), ("confirm_interval: 500ms, ", true)] {
         let held =
@@ -423,37 +378,22 @@ fn check_config_and_run_accept_the_same_files() {
     }
     let confirmed = "groups: [{name: a, confirm_interval: 500ms, targets: [198.19.1.0/24]}]";
     let said = String::from_utf8_lossy(&check(confirmed).stdout).into_owned();
-    assert!(
-        said.contains("6s250ms") && said.contains("6s750ms"),
-        "{said}"
-    );
+    assert!(said.contains("6s250ms") && said.contains("6s750ms"), "{said}");
     // Two pings for each of 254 hosts within 5 s.
-    assert!(
-        said.contains("up to 101.6 packets/s, 89.4 kbit/s more"),
-        "{said}"
-    );
+    assert!(said.contains("up to 101.6 packets/s, 89.4 kbit/s more"), "{said}");
 
     for (bad, line) in [
-        (
-            "groups:\n  - name: a\n    interval: 5\n    targets: [198.19.0.1]\n",
-            3,
-        ),
+        ("groups:\n  - name: a\n    interval: 5\n    targets: [198.19.0.1]\n", 3),
         (
             "defaults: {interval: 1s, timeout: 2s}\ngroups:\n  - {name: a, targets: [198.19.0.1]}\n",
             1,
         ),
-        (
-            "groups:\n  - name: a\n    targets:\n      - 198.19.0.1\n      - 198.19.0.1\n",
-            5,
-        ),
+        ("groups:\n  - name: a\n    targets:\n      - 198.19.0.1\n      - 198.19.0.1\n", 5),
     ] {
         let refused = check(bad);
         let said = String::from_utf8_lossy(&refused.stderr).into_owned();
         assert_eq!(refused.status.code(), Some(2), "{bad}{said}");
-        assert!(
-            said.contains(&format!("heartprobe.yml:{line}:")),
-            "{bad}{said}"
-        );
+        assert!(said.contains(&format!("heartprobe.yml:{line}:")), "{bad}{said}");
     }
 }
 
@@ -479,17 +419,9 @@ fn demo_ends_and_prints_a_summary_without_a_terminal() {
     let mut command = heartprobe_as_nobody();
     command.args(["demo", "--duration", "6s"]);
     let mut demo = Process::start(&net.monitor, &mut command);
-    assert_eq!(
-        demo.exit(Duration::from_secs(15)).code(),
-        Some(0),
-        "{}",
-        demo.stderr()
-    );
+    assert_eq!(demo.exit(Duration::from_secs(15)).code(), Some(0), "{}", demo.stderr());
     assert!(demo.stdout().contains("up"), "{}", demo.stdout());
-    assert!(
-        !demo.stdout().contains('\x1b'),
-        "no escape sequences where there is no terminal"
-    );
+    assert!(!demo.stdout().contains('\x1b'), "no escape sequences where there is no terminal");
 }
 
 #[test]
@@ -510,10 +442,7 @@ fn help_and_version_are_printed() {
         "version",
     ] {
         let help = run(&[command, "--help"]);
-        assert!(
-            help.status.success() && help.stdout.len() > 100,
-            "{command}: {help:?}"
-        );
+        assert!(help.status.success() && help.stdout.len() > 100, "{command}: {help:?}");
     }
     let version = run(&["version"]);
     assert!(String::from_utf8_lossy(&version.stdout).contains(env!("CARGO_PKG_VERSION")));
@@ -526,15 +455,6 @@ fn reflector_reports_a_taken_port() {
     let net = Net::new();
     let _taken = net.fleet.enter(|| UdpSocket::bind("0.0.0.0:4862")).unwrap();
     let mut reflector = start(&net.fleet, &["reflect"]);
-    assert_eq!(
-        reflector.exit(SLACK).code(),
-        Some(1),
-        "{}",
-        reflector.stderr()
-    );
-    assert!(
-        reflector.stderr().contains("4862"),
-        "{}",
-        reflector.stderr()
-    );
+    assert_eq!(reflector.exit(SLACK).code(), Some(1), "{}", reflector.stderr());
+    assert!(reflector.stderr().contains("4862"), "{}", reflector.stderr());
 }

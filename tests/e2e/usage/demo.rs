@@ -28,20 +28,12 @@ fn start(net: &Net, mut program: Command) -> (Process, TempDir) {
     let temporary = folder();
     fs::set_permissions(&temporary, fs::Permissions::from_mode(0o777)).unwrap();
     program.arg("demo").env("TMPDIR", temporary.path());
-    (
-        Process::start(&net.monitor, program.env_remove("RUST_LOG")),
-        temporary,
-    )
+    (Process::start(&net.monitor, program.env_remove("RUST_LOG")), temporary)
 }
 
 fn until_printed(demo: &Process, text: &str) {
     let is_printed = eventually(WITHIN, || demo.stdout().contains(text));
-    assert!(
-        is_printed,
-        "no {text:?} in\n{}{}",
-        demo.stdout(),
-        demo.stderr()
-    );
+    assert!(is_printed, "no {text:?} in\n{}{}", demo.stdout(), demo.stderr());
 }
 
 #[test]
@@ -86,11 +78,7 @@ fn story_has_six_incidents_for_an_ordinary_user() {
     let events = get("/api/v1/events?target=web-1201&group=web");
     let events: Value = serde_json::from_str(&events.body).unwrap();
     assert!(
-        events["events"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .any(|event| event["to"] == "dead"),
+        events["events"].as_array().unwrap().iter().any(|event| event["to"] == "dead"),
         "{events}"
     );
 
@@ -118,10 +106,7 @@ fn root_gets_ebpf_and_sigkill_leaves_nothing_in_the_network() {
     until_printed(&demo, "slowest: ");
     let metrics = || http::get(&net.monitor, Daemon::web(), "/metrics");
     let scrape = Scrape::of(&metrics().unwrap()).unwrap();
-    assert_eq!(
-        scrape.sum("heartprobe_engine_info", &[("receive", "tc")]),
-        1
-    );
+    assert_eq!(scrape.sum("heartprobe_engine_info", &[("receive", "tc")]), 1);
     assert_eq!(network(), before);
     demo.signal(Signal::KILL);
     demo.exit(WITHIN);
@@ -134,18 +119,8 @@ fn sockets_take_over_where_a_container_denies_a_system_call() {
     const BPF_MAP_CREATE: i32 = 0;
     require_root!();
     for (call, argument, errno, reason) in [
-        (
-            libc::SYS_unshare,
-            libc::CLONE_NEWNET,
-            libc::EPERM,
-            "namespaces are denied; for eBPF",
-        ),
-        (
-            libc::SYS_bpf,
-            BPF_MAP_CREATE,
-            libc::ENOSYS,
-            "this kernel has no eBPF",
-        ),
+        (libc::SYS_unshare, libc::CLONE_NEWNET, libc::EPERM, "namespaces are denied; for eBPF"),
+        (libc::SYS_bpf, BPF_MAP_CREATE, libc::ENOSYS, "this kernel has no eBPF"),
     ] {
         let (net, mut program) = (Net::new(), heartprobe());
         deny(&mut program, call, argument, Instead::Fail(errno));
@@ -209,11 +184,8 @@ fn closing_the_terminal_removes_the_storage() {
     let screen = Screen::run(&net, "demo", SIZES[0]);
     screen.until_shown(&["timed by"]);
     let temporary = screen.close();
-    let has_storage = || {
-        fs::read_dir(&temporary)
-            .unwrap()
-            .any(|entry| entry.unwrap().path().is_dir())
-    };
+    let has_storage =
+        || fs::read_dir(&temporary).unwrap().any(|entry| entry.unwrap().path().is_dir());
     assert!(eventually(Duration::from_secs(30), || !has_storage()));
 }
 
@@ -222,12 +194,6 @@ fn healthy_fleet_shows_its_slow_rack() {
     require_root!();
     let net = Net::new();
     let screen = Screen::run(&net, "demo", SIZES[0]);
-    screen.until_shown(&[
-        "median",
-        "the lossiest and slowest",
-        "rtt ms",
-        "web-11",
-        "▁",
-    ]);
+    screen.until_shown(&["median", "the lossiest and slowest", "rtt ms", "web-11", "▁"]);
     screen.quit();
 }

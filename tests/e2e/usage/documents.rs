@@ -22,13 +22,8 @@ fn root() -> PathBuf {
 fn files_in(folder: &Path, kind: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).unwrap();
     let paths = entries.map(|entry| entry.unwrap().path());
-    let files = paths.flat_map(|path| {
-        if path.is_dir() {
-            files_in(&path, kind)
-        } else {
-            vec![path]
-        }
-    });
+    let files =
+        paths.flat_map(|path| if path.is_dir() { files_in(&path, kind) } else { vec![path] });
     let is_kind = |path: &PathBuf| path.extension().is_some_and(|extension| extension == kind);
     files.filter(is_kind).collect()
 }
@@ -50,12 +45,8 @@ fn pages() -> Vec<(PathBuf, String)> {
     let top = fs::read_dir(root()).unwrap();
     let top = top.map(|entry| entry.unwrap().path());
     let is_page = |path: &PathBuf| path.extension().is_some_and(|kind| kind == "md");
-    let pages = top
-        .filter(is_page)
-        .chain(files_in(&root().join("docs"), "md"));
-    pages
-        .map(|path| (path.clone(), fs::read_to_string(path).unwrap()))
-        .collect()
+    let pages = top.filter(is_page).chain(files_in(&root().join("docs"), "md"));
+    pages.map(|path| (path.clone(), fs::read_to_string(path).unwrap())).collect()
 }
 
 /// Returns the lines of a page, each with whether it is code: in a fence, or indented by four spaces.
@@ -73,9 +64,7 @@ fn anchors(text: &str) -> HashSet<String> {
     let headings = lines(text).filter(|(is_code, line)| !is_code && line.starts_with('#'));
     let anchor = |(_, line): (bool, &str)| {
         let title = line.trim_start_matches('#').trim().to_lowercase();
-        let kept = title
-            .chars()
-            .filter(|&c| c.is_alphanumeric() || " -_".contains(c));
+        let kept = title.chars().filter(|&c| c.is_alphanumeric() || " -_".contains(c));
         kept.map(|c| if c == ' ' { '-' } else { c }).collect()
     };
     headings.map(anchor).collect()
@@ -84,10 +73,7 @@ fn anchors(text: &str) -> HashSet<String> {
 #[test]
 fn links_lead_to_existing_headings() {
     for (page, text) in pages() {
-        let links = text
-            .split("](")
-            .skip(1)
-            .filter_map(|rest| rest.split_once(')'));
+        let links = text.split("](").skip(1).filter_map(|rest| rest.split_once(')'));
         for (link, _) in links.filter(|(link, _)| !link.contains("://")) {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
             let target = match file {
@@ -136,11 +122,7 @@ fn commands_in_pages_exist() {
                 // What follows `--` is another program's.
                 let options = words.take_while(|word| *word != "--" && *word != "&&");
                 for option in options.filter(|word| word.starts_with("--")) {
-                    assert!(
-                        help.contains(option),
-                        "{}: {option}: {line}",
-                        page.display()
-                    );
+                    assert!(help.contains(option), "{}: {option}: {line}", page.display());
                 }
             }
         }
@@ -205,9 +187,7 @@ fn functions_named_in_pages_exist() {
     let folders = ["crates", "probe-user/src", "probe-common/src"];
     let files = folders.map(|folder| files_in(&root().join(folder), "rs"));
     let files = files.iter().flatten();
-    let code: String = files
-        .map(|file| fs::read_to_string(file).unwrap())
-        .collect();
+    let code: String = files.map(|file| fs::read_to_string(file).unwrap()).collect();
     let is_defined = |kind: &str, name: &str| {
         let definition = format!("{kind} {name}");
         let mut rest = code.split(&definition).skip(1);
@@ -215,10 +195,7 @@ fn functions_named_in_pages_exist() {
     };
     let mut count = 0;
     for (page, text) in pages() {
-        for name in text
-            .split('`')
-            .filter(|word| !word.contains([' ', '\n', '(']))
-        {
+        for name in text.split('`').filter(|word| !word.contains([' ', '\n', '('])) {
             let Some((owner, function)) = name.split_once("::") else {
                 continue;
             };
@@ -293,10 +270,7 @@ fn every_reliability_claim_has_a_test() {
     assert!(rows.len() > 20, "{rows:?}");
     for (row, proofs) in &rows {
         for proof in proofs.split(", ") {
-            assert!(
-                tests.contains(proof.trim_matches('`')),
-                "no test {proof}\n{row}"
-            );
+            assert!(tests.contains(proof.trim_matches('`')), "no test {proof}\n{row}");
         }
     }
 }

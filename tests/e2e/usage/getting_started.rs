@@ -79,15 +79,10 @@ impl Machine {
         let folder = tempfile::tempdir().unwrap();
         let sources = folder.path().join("sources");
         fs::create_dir_all(sources.join("target/release")).unwrap();
-        for (name, program) in [
-            ("heartprobe", heartprobe()),
-            ("heartprobe-agent", heartprobe_agent()),
-        ] {
-            symlink(
-                program.get_program(),
-                sources.join("target/release").join(name),
-            )
-            .unwrap();
+        for (name, program) in
+            [("heartprobe", heartprobe()), ("heartprobe-agent", heartprobe_agent())]
+        {
+            symlink(program.get_program(), sources.join("target/release").join(name)).unwrap();
         }
 
         let mut command = Command::new("unshare");
@@ -100,11 +95,7 @@ impl Machine {
         assert!(started.is_some(), "{}", init.stderr());
         let children = format!("/proc/{0}/task/{0}/children", init.id());
         let id = fs::read_to_string(children).unwrap().trim().to_owned();
-        Self {
-            _init: init,
-            id,
-            folder,
-        }
+        Self { _init: init, id, folder }
     }
 
     /// Runs commands: with what they have printed, as an error if one of them failed.
@@ -121,11 +112,7 @@ impl Machine {
             .stdout(printed)
             .status();
         let printed = fs::read_to_string(file).unwrap();
-        if status.unwrap().success() {
-            Ok(printed)
-        } else {
-            Err(printed)
-        }
+        if status.unwrap().success() { Ok(printed) } else { Err(printed) }
     }
 
     /// Runs commands that must succeed, and returns what they have printed.
@@ -148,12 +135,7 @@ impl Machine {
 
 #[test]
 fn getting_started_leads_to_a_message() {
-    require_root!(
-        "prometheus",
-        "promtool",
-        "prometheus-alertmanager",
-        "python3"
-    );
+    require_root!("prometheus", "promtool", "prometheus-alertmanager", "python3");
     let net = Net::new();
     net.reject_pings(true);
     net.monitor.ip(&format!("addr add 192.0.2.1/24 dev {WIRE}"));
@@ -215,12 +197,7 @@ fn alerting_page_leads_to_a_message() {
         echo 'global: {evaluation_interval: 15s}' > /etc/prometheus/prometheus.yml
         echo 'groups: [{name: web, probe: icmp, targets: [192.0.2.10]}]' > /etc/heartprobe/heartprobe.yml
         systemctl start heartprobe";
-    require_root!(
-        "prometheus",
-        "promtool",
-        "prometheus-alertmanager",
-        "python3"
-    );
+    require_root!("prometheus", "promtool", "prometheus-alertmanager", "python3");
     let net = Net::new();
     net.monitor.ip(&format!("addr add 192.0.2.1/24 dev {WIRE}"));
     net.fleet.ip(&format!("addr add 192.0.2.10/24 dev {WIRE}"));
@@ -238,8 +215,5 @@ fn alerting_page_leads_to_a_message() {
 
     net.fleet.ip(&format!("addr del 192.0.2.10/24 dev {WIRE}"));
     let page = monitor.succeed("python3 /usr/share/heartprobe/alertmanager/webhook.py /pager");
-    assert!(
-        is_like(&page, "/pager firing Heartprobe... down since"),
-        "{page}"
-    );
+    assert!(is_like(&page, "/pager firing Heartprobe... down since"), "{page}");
 }

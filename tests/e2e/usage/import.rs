@@ -8,11 +8,7 @@ use heartprobe_tests::daemon::{folder, heartprobe};
 fn run(arguments: &[&str]) -> Output {
     let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("e2e/usage/import");
     let mut command = heartprobe();
-    command
-        .args(arguments)
-        .current_dir(samples)
-        .output()
-        .unwrap()
+    command.args(arguments).current_dir(samples).output().unwrap()
 }
 
 /// Imports these samples, and compares the result with `PROGRAM.expected.yml`.
@@ -32,12 +28,7 @@ fn check(program: &str, files: &[&str]) {
     let folder = folder();
     let file = folder.path().join("heartprobe.yml");
     fs::write(&file, written).unwrap();
-    let checked = [
-        "check-config",
-        "--no-dns",
-        "--config.file",
-        file.to_str().unwrap(),
-    ];
+    let checked = ["check-config", "--no-dns", "--config.file", file.to_str().unwrap()];
     let output = run(&checked);
     assert!(output.status.success(), "{output:?}");
 }
@@ -128,26 +119,14 @@ fn encodings_and_line_ends_change_nothing() {
 #[test]
 fn files_without_hosts_are_refused() {
     for (arguments, said) in [
-        (
-            ["blackbox", "prometheus.yml"],
-            "none of these files has a module that pings",
-        ),
-        (
-            ["prometheus", "blackbox.yml"],
-            "these files have no hosts to import",
-        ),
+        (["blackbox", "prometheus.yml"], "none of these files has a module that pings"),
+        (["prometheus", "blackbox.yml"], "these files have no hosts to import"),
         (
             ["prometheus", "others.yml"],
             "these files have no hosts to import\npods: not imported: kubernetes_sd_configs: write its targets to a file",
         ),
-        (
-            ["smokeping-prober", "prometheus.yml"],
-            "prometheus.yml:1:1: global: unknown key",
-        ),
-        (
-            ["fping", "nothing.txt"],
-            "nothing.txt: cannot read the configuration: No such file",
-        ),
+        (["smokeping-prober", "prometheus.yml"], "prometheus.yml:1:1: global: unknown key"),
+        (["fping", "nothing.txt"], "nothing.txt: cannot read the configuration: No such file"),
     ] {
         let output = run(&[&["import"], &arguments[..]].concat());
         let error = String::from_utf8(output.stderr).unwrap();

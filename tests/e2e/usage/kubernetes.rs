@@ -24,9 +24,7 @@ use crate::hosts::agent_program::heartprobe_agent;
 
 /// Returns the objects of a manifest.
 fn objects(name: &str) -> Vec<Value> {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../deploy/kubernetes")
-        .join(name);
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/kubernetes").join(name);
     let text = fs::read_to_string(file).expect("it is in the repository");
     let objects = text.split("\n---\n").map(|text| {
         let object: Value = serde_saphyr::from_str(text).expect("YAML");
@@ -69,37 +67,22 @@ fn manifests_run_the_agent_and_report_readiness() {
     let pod = &set["spec"]["template"]["spec"];
     let container = &pod["containers"][0];
     let mounts = container["volumeMounts"].as_array().expect("a list");
-    let mounts: Vec<&str> = mounts
-        .iter()
-        .map(|mount| text(&mount["mountPath"]))
-        .collect();
+    let mounts: Vec<&str> = mounts.iter().map(|mount| text(&mount["mountPath"])).collect();
     let [etc, key, run] = mounts[..] else {
         panic!("{mounts:?}");
     };
     // Where the node's own programs look for the agent.
-    let help = heartprobe()
-        .args(["guard", "--help"])
-        .output()
-        .expect("it runs");
+    let help = heartprobe().args(["guard", "--help"]).output().expect("it runs");
     let help = String::from_utf8_lossy(&help.stdout).into_owned();
-    assert!(
-        help.contains(&format!("[default: {run}/agent.sock]")),
-        "{help}"
-    );
+    assert!(help.contains(&format!("[default: {run}/agent.sock]")), "{help}");
     let volumes = pod["volumes"].as_array().expect("a list");
-    assert!(
-        volumes
-            .iter()
-            .any(|volume| volume["hostPath"]["path"] == run)
-    );
+    assert!(volumes.iter().any(|volume| volume["hostPath"]["path"] == run));
 
     // What is mounted in the container lies in a folder here.
     let files = folder();
     let here = files.path().to_str().expect("a plain path");
     let config = text(&config["data"]["agent.yml"]);
-    let config = config
-        .replace(key, here)
-        .replace("mon-1.example.org", MONITOR);
+    let config = config.replace(key, here).replace("mon-1.example.org", MONITOR);
     let config = format!("{config}socket: {here}/agent.sock\n");
     fs::write(files.path().join("agent.yml"), config).expect("the folder is ours");
     fs::write(files.path().join("key"), "0".repeat(32)).expect("the folder is ours");
@@ -127,11 +110,7 @@ fn manifests_run_the_agent_and_report_readiness() {
     let command = texts(&containers[1]["readinessProbe"]["exec"]["command"]);
     let program = heartprobe().get_program().to_owned();
     let folder = Path::new(&program).parent().expect("it is in a folder");
-    let path = format!(
-        "{}:{}",
-        folder.display(),
-        env::var("PATH").unwrap_or_default()
-    );
+    let path = format!("{}:{}", folder.display(), env::var("PATH").unwrap_or_default());
     let is_ready = || {
         let mut probe = std::process::Command::new(command[0]);
         let arguments = command[1..].iter();
@@ -149,10 +128,7 @@ fn manifests_run_the_agent_and_report_readiness() {
     assert_eq!(health().code(), Some(0));
     drop(daemon);
     assert_eq!(health().code(), Some(1));
-    assert!(
-        poll(RUN, || is_ready().then_some(())).is_some(),
-        "no monitor is no reason"
-    );
+    assert!(poll(RUN, || is_ready().then_some(())).is_some(), "no monitor is no reason");
 }
 
 #[test]
@@ -170,9 +146,7 @@ fn idle_container_ends_on_sigterm() {
         processes.find_map(|process| {
             let pid: i32 = process.file_name().to_str()?.parse().ok()?;
             let status = fs::read_to_string(process.path().join("status")).ok()?;
-            status
-                .contains(&format!("PPid:\t{parent}\n"))
-                .then_some(pid)
+            status.contains(&format!("PPid:\t{parent}\n")).then_some(pid)
         })
     };
     let waiting = || child(container.id() as i32).filter(|&init| child(init).is_some());

@@ -22,9 +22,8 @@ const WITHIN: Duration = Duration::from_mins(1);
 
 fn until_state(net: &Net, monitor: &Process, target: &str, state: State) {
     let scrape = || Scrape::of(&http::get(&net.monitor, Daemon::web(), "/metrics").ok()?);
-    let is_seen = eventually(WITHIN, || {
-        scrape().is_some_and(|scrape| scrape.state(target) == Some(state))
-    });
+    let is_seen =
+        eventually(WITHIN, || scrape().is_some_and(|scrape| scrape.state(target) == Some(state)));
     assert!(is_seen, "{target} is not {state:?}\n{}", monitor.stderr());
 }
 
@@ -43,17 +42,13 @@ fn refusal(net: &Net, command: &mut Command) -> (Option<i32>, String) {
 fn readme_command_pings_a_network_and_keeps_no_files() {
     require_root!();
     let (net, temporary) = (Net::new(), folder());
-    net.monitor
-        .ip(&format!("addr add 192.0.2.100/24 dev {WIRE}"));
+    net.monitor.ip(&format!("addr add 192.0.2.100/24 dev {WIRE}"));
     net.fleet.ip(&format!("addr add 192.0.2.10/24 dev {WIRE}"));
     let readme = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../README.md")).unwrap();
     let (_, rest) = readme.split_once("cargo run -- run ").unwrap();
     let hosts = rest.split_whitespace().take_while(|word| *word != "#");
     let mut command = heartprobe();
-    command
-        .arg("run")
-        .args(hosts)
-        .env("TMPDIR", temporary.path());
+    command.arg("run").args(hosts).env("TMPDIR", temporary.path());
     let monitor = Process::start(&net.monitor, &mut command);
     until_state(&net, &monitor, "192.0.2.10", State::Up);
     until_state(&net, &monitor, "192.0.2.11", State::Dead);
@@ -106,12 +101,8 @@ fn ordinary_user_is_told_how_to_allow_icmp() {
     };
     net.monitor.sysctl("net/ipv4/ping_group_range", "1 0");
     let (code, error) = refusal(&net, &mut command());
-    assert!(
-        code == Some(1) && error.contains("ping_group_range='0 2147483647'"),
-        "{error}"
-    );
-    net.monitor
-        .sysctl("net/ipv4/ping_group_range", "0 2147483647");
+    assert!(code == Some(1) && error.contains("ping_group_range='0 2147483647'"), "{error}");
+    net.monitor.sysctl("net/ipv4/ping_group_range", "0 2147483647");
     let monitor = Process::start(&net.monitor, &mut command());
     until_state(&net, &monitor, "127.0.0.1", State::Up);
     stop(monitor);
@@ -135,10 +126,7 @@ fn errors_name_the_argument() {
         ("127.0.0.1:22", "add --tcp"),
         ("--tcp 127.0.0.1", "write HOST:PORT"),
         ("--tcp --key key 127.0.0.1:22", "cannot be used with"),
-        (
-            "--tcp --config.file a.yml",
-            "do not apply to a configuration",
-        ),
+        ("--tcp --config.file a.yml", "do not apply to a configuration"),
         ("-6 127.0.0.1", "remove the host, or omit -6"),
         ("-c 0 127.0.0.1", "--count"),
         ("-c 3", "<HOST>"),
@@ -148,10 +136,7 @@ fn errors_name_the_argument() {
         ("--config.file a.yml 127.0.0.1", "cannot be used with"),
     ] {
         let (code, error) = refusal(&net, heartprobe().arg("run").args(arguments.split(' ')));
-        assert!(
-            code == Some(2) && error.contains(expected),
-            "{arguments}: {error}"
-        );
+        assert!(code == Some(2) && error.contains(expected), "{arguments}: {error}");
     }
 }
 
@@ -178,11 +163,7 @@ fn network_shows_its_living_hosts_first_and_ends_with_a_summary() {
     let times = [3, 4, 5].map(|column| row[column].parse::<f64>().unwrap());
     assert!(times[0] > 0.0 && times.is_sorted(), "{summary}");
     assert_ne!(summary_row(&summary, "198.18.64.201")[2], "0%");
-    for part in [
-        "198.18.64.1-198.18.64.199",
-        "2 of 254 hosts replied",
-        "status=0",
-    ] {
+    for part in ["198.18.64.1-198.18.64.199", "2 of 254 hosts replied", "status=0"] {
         assert!(summary.contains(part), "{summary}");
     }
     for noise in ["->", "incident", "silent"] {
@@ -198,10 +179,7 @@ fn two_runs_share_a_machine_and_end_by_ctrl_c_and_sigterm() {
         let screen = Screen::run(&net, "run 198.19.0.1", SIZES[0]);
         screen.until_shown(&["1 up", "▁"]);
         let output = screen.file("output");
-        assert!(
-            !output.contains("level=INFO") && !output.contains("The page is at"),
-            "{output}"
-        );
+        assert!(!output.contains("level=INFO") && !output.contains("The page is at"), "{output}");
         screen
     });
     screens[0].press("\u{3}");
@@ -251,11 +229,7 @@ fn background_jobs_and_failed_starts_leave_the_terminal_alone() {
 #[test]
 fn log_flags_keep_the_log_on_a_terminal() {
     require_root!();
-    for flag in [
-        "--log.format json",
-        "--log.format logfmt",
-        "--log.level info",
-    ] {
+    for flag in ["--log.format json", "--log.format logfmt", "--log.level info"] {
         let net = Net::new();
         let screen = Screen::run(&net, &format!("run {flag} 127.0.0.1"), SIZES[0]);
         screen.until("metrics on");
@@ -283,19 +257,13 @@ fn distant_host_gets_advice_and_each_summary_covers_its_own_run() {
     let (screen, advice) = (run("500ms"), "raise the timeout with -i");
     screen.until_shown(&["1 dead", advice]);
     let summary = screen.quit();
-    assert!(
-        summary.contains(advice) && summary.contains("over 500ms"),
-        "{summary}"
-    );
+    assert!(summary.contains(advice) && summary.contains("over 500ms"), "{summary}");
 
     let screen = run("2s");
     screen.until_shown(&["▁"]);
     let summary = screen.quit();
     let row = summary_row(&summary, HOST);
-    assert!(
-        row[2] == "0%" && row[3].parse::<f64>().unwrap() >= 1_100.0,
-        "{summary}"
-    );
+    assert!(row[2] == "0%" && row[3].parse::<f64>().unwrap() >= 1_100.0, "{summary}");
 
     host.now(silent());
     let (before, screen) = (host.pings(), run("500ms"));
@@ -303,9 +271,7 @@ fn distant_host_gets_advice_and_each_summary_covers_its_own_run() {
     let summary = screen.quit();
     assert!(summary.contains("0 of 1 host replied"), "{summary}");
     // Up to two pings were still in flight. The others that are not counted were retries.
-    let sent: u64 = summary_row(&summary, &format!("{HOST}:"))[0]
-        .parse()
-        .unwrap();
+    let sent: u64 = summary_row(&summary, &format!("{HOST}:"))[0].parse().unwrap();
     assert!(sent >= 3 && sent + 2 < host.pings() - before, "{summary}");
 }
 
@@ -322,19 +288,12 @@ fn count_names_the_hosts_of_a_list_and_needs_no_port() {
     let list = "Name,IP Address\nshop-1,198.19.0.1/24\nshop-2,198.18.64.1/24\nlan,198.18.64.0/30\n";
     fs::write(files.path().join("list"), list).unwrap();
     let mut command = heartprobe();
-    command
-        .current_dir(&files)
-        .args(["run", "-c", "2", "-f", "list"]);
+    command.current_dir(&files).args(["run", "-c", "2", "-f", "list"]);
     let (code, summary) = finish(Process::start(&net.monitor, &mut command));
     assert_eq!(code, Some(1), "{summary}");
     assert_eq!(summary_row(&summary, "shop-1")[..3], ["2", "2", "0%"]);
     let parts = ["shop-2: 2 sent, 0 received", "shop-1", "1 of 3 hosts"];
-    assert!(
-        parts
-            .map(|part| summary.find(part).expect(&summary))
-            .is_sorted(),
-        "{summary}"
-    );
+    assert!(parts.map(|part| summary.find(part).expect(&summary)).is_sorted(), "{summary}");
 }
 
 #[test]
@@ -346,29 +305,19 @@ fn overdue_replies_are_received_and_unsent_pings_are_lost() {
     let host = Host::with_key(&net.fleet, HOST, Key::from_bytes([7; 16]));
     host.now(slow(Duration::from_millis(1_500)));
     let mut command = heartprobe();
-    command
-        .current_dir(&files)
-        .args(["run", "-c", "10", "--key", "key", HOST]);
+    command.current_dir(&files).args(["run", "-c", "10", "--key", "key", HOST]);
     let run = Process::start(&net.monitor, &mut command);
     assert!(eventually(WITHIN, || host.pings() >= 4));
     // Replies still arrive without a route to their source.
     for interface in ["all", WIRE] {
-        net.monitor
-            .sysctl(&format!("net/ipv4/conf/{interface}/rp_filter"), "0");
+        net.monitor.sysctl(&format!("net/ipv4/conf/{interface}/rp_filter"), "0");
     }
     net.monitor.ip(&format!("route add unreachable {HOST}/32"));
     let (code, summary) = finish(run);
     let (row, left) = (summary_row(&summary, HOST), host.pings());
-    assert_eq!(
-        (code, row[0], row[1]),
-        (Some(0), "10", &*left.to_string()),
-        "{summary}"
-    );
+    assert_eq!((code, row[0], row[1]), (Some(0), "10", &*left.to_string()), "{summary}");
     assert!(row[3].parse::<f64>().unwrap() >= 1_500.0, "{summary}");
-    for note in [
-        format!(": {left} replies came after"),
-        format!(": {} ping", 10 - left),
-    ] {
+    for note in [format!(": {left} replies came after"), format!(": {} ping", 10 - left)] {
         assert!(summary.contains(&note), "{summary}");
     }
 }
@@ -377,16 +326,12 @@ fn overdue_replies_are_received_and_unsent_pings_are_lost() {
 fn count_fails_for_skipped_hosts_but_not_for_remarks() {
     require_root!();
     let (net, files) = (Net::new(), folder());
-    for (rest, expected) in [
-        ("198.18.64.008", 1),
-        ("198.18.64.9:22", 1),
-        ("-----\n198.19.0.1 again", 0),
-    ] {
+    for (rest, expected) in
+        [("198.18.64.008", 1), ("198.18.64.9:22", 1), ("-----\n198.19.0.1 again", 0)]
+    {
         fs::write(files.path().join("list"), format!("198.19.0.1\n{rest}\n")).unwrap();
         let mut command = heartprobe();
-        command
-            .current_dir(&files)
-            .args(["run", "-c1", "-f", "list"]);
+        command.current_dir(&files).args(["run", "-c1", "-f", "list"]);
         let (code, summary) = finish(Process::start(&net.monitor, &mut command));
         assert!(summary.contains("1 of 1 host replied"), "{summary}");
         assert_eq!(code, Some(expected), "{rest}");
@@ -397,16 +342,10 @@ fn count_fails_for_skipped_hosts_but_not_for_remarks() {
 fn closed_pipe_keeps_the_exit_code() {
     require_root!();
     let net = Net::new();
-    let monitor = Process::start(
-        &net.monitor,
-        heartprobe().args(["run", "-i100ms", "198.18.64.1"]),
-    );
+    let monitor =
+        Process::start(&net.monitor, heartprobe().args(["run", "-i100ms", "198.18.64.1"]));
     until_state(&net, &monitor, "198.18.64.1", State::Dead);
-    for (arguments, code) in [
-        ("run -c1 198.18.64.1", 1),
-        ("status", 2),
-        ("status --nagios", 2),
-    ] {
+    for (arguments, code) in [("run -c1 198.18.64.1", 1), ("status", 2), ("status --nagios", 2)] {
         // `yes` ends once the pipe is closed.
         let line = format!("(yes; \"$HEARTPROBE\" {arguments}; echo code=$? >&2) | true");
         Screen::shell(&net, &line, SIZES[0]).until(&format!("code={code}"));
@@ -417,8 +356,7 @@ fn closed_pipe_keeps_the_exit_code() {
 fn count_leaves_the_port_for_heartbeats_free_and_gives_cron_nothing_to_mail() {
     require_root!();
     let net = Net::new();
-    net.monitor
-        .sysctl("net/ipv4/ping_group_range", "0 2147483647");
+    net.monitor.sysctl("net/ipv4/ping_group_range", "0 2147483647");
     let mut command = heartprobe_as_nobody();
     command.args(["run", "-c200", "--web.enable-lifecycle", "127.0.0.1"]);
     let mut run = Process::start(&net.monitor, &mut command);
@@ -429,11 +367,7 @@ fn count_leaves_the_port_for_heartbeats_free_and_gives_cron_nothing_to_mail() {
     assert_eq!(run.exit(WITHIN).code(), Some(0));
 
     let mut job = heartprobe_as_nobody();
-    job.args(["run", "-c1", "127.0.0.1"])
-        .stdout(std::process::Stdio::null());
+    job.args(["run", "-c1", "127.0.0.1"]).stdout(std::process::Stdio::null());
     let output = net.monitor.enter(|| job.output().unwrap());
-    assert!(
-        output.status.success() && output.stderr.is_empty(),
-        "{output:?}"
-    );
+    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
 }

@@ -84,10 +84,7 @@ fn every_simulated_fate_is_reported_correctly() {
     ] {
         assert!(fleet.contains(part), "{part}: {fleet}");
     }
-    assert!(
-        line(&report, "verdicts").contains("0 false, 0 missing, 0 late"),
-        "{all}"
-    );
+    assert!(line(&report, "verdicts").contains("0 false, 0 missing, 0 late"), "{all}");
     let number = |word| -> u32 {
         let number = line(&report, word).split_whitespace().nth(1).unwrap();
         number.trim_end_matches(',').parse().unwrap()
@@ -113,10 +110,7 @@ fn every_fate_is_reported_for_stamp_and_icmp_over_ipv6() {
             "--targets 300 --interval 500ms --for 4s --dead 5 --late 5 --ipv6",
             &["--probe", probe, "--with", with],
         );
-        assert_eq!(
-            line(&report, "engine"),
-            format!("engine     transmit {engines}")
-        );
+        assert_eq!(line(&report, "engine"), format!("engine     transmit {engines}"));
     }
 }
 
@@ -130,10 +124,7 @@ fn heartbeats_are_acknowledged_and_dead_services_make_zombies() {
     );
     assert!(line(&report, "zombies").contains(" 20 of 20: "), "{all}");
     assert!(!line(&report, "heartbeats").contains(" 0 "), "{all}");
-    assert!(
-        line(&report, "acks").ends_with("; 0 wrong, 0 missing"),
-        "{all}"
-    );
+    assert!(line(&report, "acks").ends_with("; 0 wrong, 0 missing"), "{all}");
 }
 
 #[test]
@@ -143,23 +134,15 @@ fn several_monitors_agree() {
         "--monitors 4 --targets 400 --interval 500ms --for 8s --dead 5 --outage 50@1s+5s",
         &[],
     );
-    assert_eq!(
-        line(&report, "cluster"),
-        "cluster    4 monitors; 3 probe each host"
-    );
-    assert!(
-        report.contains("50 dead: p50"),
-        "the outage is found: {all}"
-    );
+    assert_eq!(line(&report, "cluster"), "cluster    4 monitors; 3 probe each host");
+    assert!(report.contains("50 dead: p50"), "the outage is found: {all}");
 }
 
 #[test]
 fn killed_monitor_starts_again_without_a_false_verdict() {
     require_root!();
-    let (_, all) = succeeds(
-        "--targets 2000 --interval 500ms --for 12s --dead 50 --restart 3s",
-        &[],
-    );
+    let (_, all) =
+        succeeds("--targets 2000 --interval 500ms --for 12s --dead 50 --restart 3s", &[]);
     assert!(all.contains("0 false, 0 missing"), "{all}");
     assert!(all.contains("targets keep their verdicts"), "{all}");
 }
@@ -174,9 +157,7 @@ fn overloaded_monitor_is_reported_by_exit_code_1() {
     // For some intervals it gets no processor at all.
     let stopped = Instant::now();
     kill_process(monitor, Signal::STOP).unwrap();
-    poll(WITHIN, || {
-        (stopped.elapsed() > Duration::from_secs(1)).then_some(())
-    });
+    poll(WITHIN, || (stopped.elapsed() > Duration::from_secs(1)).then_some(()));
     kill_process(monitor, Signal::CONT).unwrap();
     let code = process.exit(WITHIN).code();
     let report = process.stdout();
@@ -238,19 +219,10 @@ fn invalid_options_and_missing_tools_are_reported() {
         assert_eq!(refused.status.code(), Some(2), "{arguments:?}: {error}");
         assert!(error.contains(said), "{arguments:?}: {error}");
     }
-    let config = run(&[
-        "--targets",
-        "5",
-        "--with",
-        "engine: socket",
-        "--print-config",
-    ]);
+    let config = run(&["--targets", "5", "--with", "engine: socket", "--print-config"]);
     assert!(config.status.success());
     let config = String::from_utf8(config.stdout).unwrap();
-    assert!(
-        config.starts_with("engine: socket\ndefaults: {interval: 1s"),
-        "{config}"
-    );
+    assert!(config.starts_with("engine: socket\ndefaults: {interval: 1s"), "{config}");
 }
 
 #[test]

@@ -7,14 +7,10 @@ use heartprobe_tests::{daemon::folder, repository};
 #[test]
 fn tarball_replaces_the_program_and_keeps_the_configuration() {
     let page = fs::read_to_string(repository("docs/install.md")).unwrap();
-    for (name, alias) in [
-        ("heartprobe", "heartprobe-agent"),
-        ("heartprobe-agent", "heartprobe"),
-    ] {
+    for (name, alias) in [("heartprobe", "heartprobe-agent"), ("heartprobe-agent", "heartprobe")] {
         let tarball = format!("{name}-VERSION-x86_64.tar.gz");
-        let commands = page
-            .lines()
-            .filter(|line| line.contains(&format!("sudo tar -xf {tarball} -C / ")));
+        let commands =
+            page.lines().filter(|line| line.contains(&format!("sudo tar -xf {tarball} -C / ")));
         let commands = commands
             .collect::<Vec<_>>()
             .join("\n")
@@ -30,11 +26,8 @@ fn tarball_replaces_the_program_and_keeps_the_configuration() {
              cat root/usr/bin/heartprobe root/etc/heartprobe/added.yml root/etc/heartprobe/agent.yml"
         );
         let files = folder();
-        let output = Command::new("sh")
-            .args(["-ec", &script])
-            .current_dir(files.path())
-            .output()
-            .unwrap();
+        let output =
+            Command::new("sh").args(["-ec", &script]).current_dir(files.path()).output().unwrap();
         assert_eq!(output.stdout, b"new\nnew\nold\n", "{output:?}");
     }
 }

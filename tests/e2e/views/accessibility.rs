@@ -50,10 +50,9 @@ fn every_view_is_accessible() {
     let cluster = Cluster::new(2);
     let _host = cluster.start_hosts();
     let silent = fleet(&[HOST, "198.19.0.9"]);
-    let config = silent.replace(
-        "late_after:",
-        "services: [postgres], session_timeout: 1s, late_after:",
-    ) + "\njobs: [{name: backup, every: 1d}]\nmaintenance: [{name: patches, hosts: group=db, cron: '@weekly', duration: 1h}]";
+    let config = silent
+        .replace("late_after:", "services: [postgres], session_timeout: 1s, late_after:")
+        + "\njobs: [{name: backup, every: 1d}]\nmaintenance: [{name: patches, hosts: group=db, cron: '@weekly', duration: 1h}]";
     let [first, second] = [0, 1].map(|number| {
         let config = configure(number, &cluster.addresses(), &config);
         cluster.start_by(heartprobe(), number, &config)
@@ -73,11 +72,7 @@ fn every_view_is_accessible() {
             }
             browser.until(&format!("document.body.innerText.includes('{text}')"));
             browser.run(&axe);
-            assert_eq!(
-                barriers(&browser),
-                Value::Array(Vec::new()),
-                "/{path}, {colours}"
-            );
+            assert_eq!(barriers(&browser), Value::Array(Vec::new()), "/{path}, {colours}");
             let fits = "const { scrollWidth, clientWidth } = document.documentElement; return scrollWidth <= clientWidth";
             assert_eq!(browser.run(fits), true, "/{path} fits into {width} px");
             assert_eq!(browser.errors(), [""; 0], "/{path} has no error");

@@ -81,10 +81,7 @@ fn dead_hosts_are_listed_for_people_and_programs() {
     let states: Vec<_> = csv.lines().map(|line| line.split(',').nth(3)).collect();
     assert_eq!(states, ["state", "up", "dead"].map(Some), "{csv}");
     let (_, csv) = ask(&net, &["events", "--csv", "--state", "dead"]);
-    assert!(
-        csv.contains(&format!(",test,{DEAD},,critical,dead,")),
-        "{csv}"
-    );
+    assert!(csv.contains(&format!(",test,{DEAD},,critical,dead,")), "{csv}");
     let (code, error) = ask(&net, &["targets", "--state", "ded"]);
     assert_eq!(code, Some(2));
     assert!(error.contains("did you mean dead?"), "{error}");
@@ -101,10 +98,7 @@ fn dead_hosts_are_listed_for_people_and_programs() {
 
     let (_, events) = get(&daemon, "events?state=dead&since=1h");
     let event = &events["events"][0];
-    assert_eq!(
-        (&event["target"], &event["to"]),
-        (&DEAD.into(), &"dead".into())
-    );
+    assert_eq!((&event["target"], &event["to"]), (&DEAD.into(), &"dead".into()));
     assert_eq!(event["explanation"], one["cause"]);
     for unknown in ["targets/test/nobody", "targets?group=nobody"] {
         let (status, problem) = get(&daemon, unknown);
@@ -160,14 +154,7 @@ fn answers_are_as_described() {
     let mut command = Command::new("schemathesis");
     command
         .args(["--no-color", "--config-file", config, "run"])
-        .args([
-            "--seed",
-            "1",
-            "--max-examples",
-            "20",
-            "--request-timeout",
-            "10",
-        ])
+        .args(["--seed", "1", "--max-examples", "20", "--request-timeout", "10"])
         .args(["--generation-database", "none"])
         .args(["--url", "http://127.0.0.1:9862"])
         .arg(&strict)

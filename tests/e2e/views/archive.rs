@@ -48,12 +48,7 @@ fn until_rows(database: &Postgres<'_>, sql: &str, expected: &str, writer: &Daemo
         thread::sleep(Duration::from_millis(200));
         rows().ok().filter(|rows| rows == expected)
     });
-    assert!(
-        found.is_some(),
-        "{sql}\nnot {expected}: {:?}\n{}",
-        rows(),
-        writer.log()
-    );
+    assert!(found.is_some(), "{sql}\nnot {expected}: {:?}\n{}", rows(), writer.log());
 }
 
 /// Waits until the cursor of a cluster has passed the present.
@@ -99,21 +94,15 @@ fn write_old_history(storage: &Path) {
             facts: CauseFacts::default(),
         })
     };
-    let start = Record::Start {
-        at: time(0),
-        known_until: 0,
-    };
+    let start = Record::Start { at: time(0), known_until: 0 };
     fs::create_dir(storage.join("events")).unwrap();
     let mut file = fs::File::create(storage.join(format!("events/{}.events", time(0)))).unwrap();
-    for record in [
-        start,
-        event(1, 50, State::Up, State::Dead),
-        event(2, 80, State::Dead, State::Up),
-    ] {
+    for record in
+        [start, event(1, 50, State::Up, State::Dead), event(2, 80, State::Dead, State::Up)]
+    {
         file.write_all(&record.encode().unwrap()).unwrap();
     }
-    file.set_modified(UNIX_EPOCH + Duration::from_millis(time(120)))
-        .unwrap();
+    file.set_modified(UNIX_EPOCH + Duration::from_millis(time(120))).unwrap();
 }
 
 #[test]
@@ -163,12 +152,7 @@ fn each_outage_is_archived_once_whatever_fails() {
     database.run(&["default_transaction_read_only=on"]);
     until_printed(&net.monitor, "status", "read-only transaction");
     database.run(&[]);
-    until_rows(
-        &database,
-        OUTAGES,
-        "fra|r00|5|0 fra|r01|5|0 fra|r05|1|1",
-        &daemon,
-    );
+    until_rows(&database, OUTAGES, "fra|r00|5|0 fra|r01|5|0 fra|r05|1|1", &daemon);
 
     // The upload breaks off between the outages and the cursor.
     database.change(
@@ -188,10 +172,7 @@ fn each_outage_is_archived_once_whatever_fails() {
     assert!(printed(&net.monitor, "report --all-clusters --by site --csv").contains(",x'); --\\,"));
     dashboard_has_data(&database);
     assert!(
-        database
-            .read("DELETE FROM heartprobe.outages")
-            .unwrap_err()
-            .contains("permission denied")
+        database.read("DELETE FROM heartprobe.outages").unwrap_err().contains("permission denied")
     );
 
     // The monitor loses its disk, and the dead host stays one outage.
@@ -220,10 +201,8 @@ fn dashboard_has_data(database: &Postgres<'_>) {
     let variables =
         list(&dashboard["templating"]["list"]).filter(|variable| variable["type"] == "query");
     let targets = list(&dashboard["panels"]).flat_map(|panel| list(&panel["targets"]));
-    let queries: Vec<_> = variables
-        .map(|one| &one["query"])
-        .chain(targets.map(|one| &one["rawSql"]))
-        .collect();
+    let queries: Vec<_> =
+        variables.map(|one| &one["query"]).chain(targets.map(|one| &one["rawSql"])).collect();
     assert_eq!(queries.len(), 10);
     for query in queries {
         let sql = query
@@ -231,10 +210,7 @@ fn dashboard_has_data(database: &Postgres<'_>) {
             .unwrap()
             .replace("${cluster:sqlstring}", "'ams','fra'")
             .replace("${zone:sqlstring}", "'site'")
-            .replace(
-                "$__timeFilter(ended)",
-                "ended BETWEEN $__timeFrom() AND $__timeTo()",
-            )
+            .replace("$__timeFilter(ended)", "ended BETWEEN $__timeFrom() AND $__timeTo()")
             .replace("$__timeFrom()", "'2020-01-01T10:00:00.5Z'")
             .replace("$__timeTo()", "'2200-01-01T10:00:00Z'");
         assert_ne!(database.read(&sql).unwrap(), "", "{sql}");
@@ -268,9 +244,7 @@ fn clusters_see_each_other_and_notice_a_silent_one() {
     fleet.kill(&rack(0));
     let during = "ams|r00|5|5 ams|r05|1|1 fra|r00|5|5 fra|r05|1|1";
     until_rows(&database, OUTAGES, during, &fra[0]);
-    let leader = json(&fra[0], "cluster")["leader"].as_str().unwrap()[4..]
-        .parse()
-        .unwrap();
+    let leader = json(&fra[0], "cluster")["leader"].as_str().unwrap()[4..].parse().unwrap();
     drop(fra.remove(leader));
     let here = cluster.namespace(usize::from(leader == 0));
     fleet.revive(&rack(0));
@@ -284,42 +258,24 @@ fn clusters_see_each_other_and_notice_a_silent_one() {
         "ams|current|32|1 fra|current|32|1",
         &ams,
     );
-    until_printed(
-        here,
-        "status --all-clusters",
-        "critical ams: 198.19.1.1: down since",
-    );
+    until_printed(here, "status --all-clusters", "critical ams: 198.19.1.1: down since");
     until_printed(here, "report --all-clusters --by rack", "fra/r05");
     until_printed(here, "report --all-clusters --by rack", "ams/r05");
     let past = printed(here, "incidents --all-clusters --since 1h --kind down");
-    assert_eq!(
-        past.lines()
-            .filter(|line| line.contains("rack=r00"))
-            .count(),
-        2,
-        "{past}"
-    );
+    assert_eq!(past.lines().filter(|line| line.contains("rack=r00")).count(), 2, "{past}");
 
     // The database is away for longer than `silent_after`, which is nobody's death.
     database.stop();
     ams.until("the archive is behind", WITHIN, |scrape| {
         scrape.count("heartprobe_archive_delay_seconds", &[]) > Some(15)
     });
-    let status = here.enter(|| {
-        heartprobe()
-            .args(["status", "--all-clusters"])
-            .output()
-            .unwrap()
-    });
+    let status = here.enter(|| heartprobe().args(["status", "--all-clusters"]).output().unwrap());
     assert_eq!(status.status.code(), Some(3), "{status:?}");
     database.run(&[]);
     until_archived(&database, "ams", &ams);
     until_archived(&database, "fra", &fra[0]);
     let silent = |monitor| {
-        json(monitor, "incidents?since=1h&kind=cluster")["incidents"]
-            .as_array()
-            .unwrap()
-            .len()
+        json(monitor, "incidents?since=1h&kind=cluster")["incidents"].as_array().unwrap().len()
     };
     assert_eq!([&ams, &fra[0]].map(silent), [0, 0]);
 
@@ -329,12 +285,7 @@ fn clusters_see_each_other_and_notice_a_silent_one() {
             .map(|monitor| until_open(monitor, &["cluster cluster=ams", STANDING])[0]["id"].clone())
             .collect();
         assert_eq!(ids[0], ids[1]);
-        assert_eq!(
-            fra[0]
-                .scrape()
-                .sum("heartprobe_incident_affected", &[("kind", "cluster")]),
-            1
-        );
+        assert_eq!(fra[0].scrape().sum("heartprobe_incident_affected", &[("kind", "cluster")]), 1);
         assert!(
             printed(here, "report --all-clusters")
                 .contains("clusters that are silent: ams (until ")
@@ -349,16 +300,8 @@ fn sums_are_those_of_the_own_report(daemon: &Daemon<'_>) {
         ["report", "archive/report"].map(|path| json(daemon, &format!("{path}?by=rack")));
     for rack in ["r00", "r01", "r02", "r03"] {
         let [own, archived] = [&own, &archived].map(|report| {
-            let zone = list(&report["zones"])
-                .find(|zone| zone["zone"] == rack)
-                .unwrap();
-            [
-                "targets",
-                "outages",
-                "down_seconds",
-                "longest_outage_seconds",
-            ]
-            .map(|key| &zone[key])
+            let zone = list(&report["zones"]).find(|zone| zone["zone"] == rack).unwrap();
+            ["targets", "outages", "down_seconds", "longest_outage_seconds"].map(|key| &zone[key])
         });
         assert_eq!(own, archived, "{rack}");
     }
@@ -371,12 +314,7 @@ fn old_rows_expire_and_sums_remain(database: &Postgres<'_>, daemon: &Daemon<'_>)
          UPDATE heartprobe_data.incidents SET ended = ended - interval '2 years' WHERE report ->> 'scope' = 'rack=r00';
          UPDATE heartprobe_data.sums SET since = since - interval '2 years' WHERE value = 'r00' AND outages > 0",
     );
-    until_rows(
-        database,
-        OUTAGES,
-        "fra|r01|5|0 fra|r02|5|0 fra|r05|1|0",
-        daemon,
-    );
+    until_rows(database, OUTAGES, "fra|r01|5|0 fra|r02|5|0 fra|r05|1|0", daemon);
     until_rows(
         database,
         "SELECT count(*) FROM heartprobe.incidents WHERE scope = 'rack=r00'",

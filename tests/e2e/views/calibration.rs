@@ -82,9 +82,7 @@ impl Comparison {
         };
         self.count += 1;
         if !is_true {
-            self.errors.push(format!(
-                "{place}, {scope}: shows {shown:.6?}, truth {truth:.6?}"
-            ));
+            self.errors.push(format!("{place}, {scope}: shows {shown:.6?}, truth {truth:.6?}"));
         }
     }
 
@@ -94,13 +92,7 @@ impl Comparison {
         let mut delays: Vec<_> = log.iter().map(|ping| ping.send_delay).collect();
         delays.sort_unstable();
         let median = delays[delays.len() / 2].as_secs_f64();
-        self.add(
-            "stamp to wire",
-            "median",
-            Some(median),
-            Some([0.0; 2]),
-            DELAY,
-        );
+        self.add("stamp to wire", "median", Some(median), Some([0.0; 2]), DELAY);
     }
 
     /// The truth allows for pauses. That must not excuse a monitor that stalls by itself.
@@ -137,11 +129,7 @@ impl Minute {
     }
 
     fn loss(self, truth: &Truth, scope: &str) -> Option<Bounds> {
-        truth.loss(
-            scope,
-            [self.reading(0), self.reading(12)],
-            Misses::WhileAlive,
-        )
+        truth.loss(scope, [self.reading(0), self.reading(12)], Misses::WhileAlive)
     }
 
     /// Returns its step in the history of a scope.
@@ -151,10 +139,8 @@ impl Minute {
             "target" => format!("group={}&{scope}", links::hosts_of(scope).next()?.group),
             _ => scope.to_owned(),
         };
-        let history = daemon.json(&format!(
-            "latency?{selector}&step=1m&{}",
-            period(self.0, self.0 + 60)
-        ));
+        let history =
+            daemon.json(&format!("latency?{selector}&step=1m&{}", period(self.0, self.0 + 60)));
         history["steps"].get(0).cloned()
     }
 }
@@ -173,10 +159,7 @@ fn now() -> f64 {
 fn start_line(net: &Net, link: fn(Arrival) -> Option<Duration>) -> (DelayLine, TempDir) {
     let files = folder();
     fs::write(files.path().join("key"), "07".repeat(16)).unwrap();
-    (
-        DelayLine::with_key(&net.fleet, Key::from_bytes([7; 16]), link),
-        files,
-    )
+    (DelayLine::with_key(&net.fleet, Key::from_bytes([7; 16]), link), files)
 }
 
 #[test]
@@ -196,29 +179,16 @@ fn monitor_shows_the_truth_without_ebpf() {
 /// reaching the kernel's clock, and so never reports `STA_UNSYNC`.
 fn trusting_the_clock() -> Command {
     let mut program = heartprobe();
-    deny(
-        &mut program,
-        libc::SYS_clock_adjtime,
-        libc::CLOCK_REALTIME,
-        Instead::Fail(0),
-    );
+    deny(&mut program, libc::SYS_clock_adjtime, libc::CLOCK_REALTIME, Instead::Fail(0));
     program
 }
 
 fn calibrate_monitor(xdp: &str, receiver: &str) {
     let (net, cpus) = (Net::new(), CpuWatch::start());
     let (line, files) = start_line(&net, links::play);
-    let scraping = format!(
-        "global: {{scrape_interval: 1s}}\nscrape_configs:\n{}",
-        plain_job()
-    );
+    let scraping = format!("global: {{scrape_interval: 1s}}\nscrape_configs:\n{}", plain_job());
     let prometheus = Prometheus::start_with_config(&net.monitor, &scraping);
-    let daemon = Daemon::run_by_in(
-        trusting_the_clock(),
-        files,
-        &net.monitor,
-        &links::config(xdp),
-    );
+    let daemon = Daemon::run_by_in(trusting_the_clock(), files, &net.monitor, &links::config(xdp));
     let earliest = now() + 8.0;
     assert!(eventually(WITHIN, || !panels::scrapes(&prometheus).is_empty()));
     let minute = Minute((earliest.max(now()) as u64).next_multiple_of(60));
@@ -282,13 +252,7 @@ fn compare_history(
         for (position, percent) in PERCENTILES.into_iter().enumerate() {
             let bounds = minute.quantile(truth, &scope, f64::from(percent) / 100.0);
             let shown = step["rtt_seconds"][position].as_f64();
-            comparison.add(
-                &format!("history, p{percent}"),
-                &scope,
-                shown,
-                bounds,
-                DELAY,
-            );
+            comparison.add(&format!("history, p{percent}"), &scope, shown, bounds, DELAY);
         }
         comparison.add(
             "history, loss",
@@ -316,21 +280,10 @@ fn compare_downtime(
             let row = list(&report["targets"]).find(|row| row["target"] == name);
             row.unwrap()["down_seconds"].as_f64().unwrap()
         });
-        let shown = minute.step(daemon, &scope).unwrap()["down"]
-            .as_f64()
-            .map(|down| 60.0 * down);
-        comparison.add(
-            "history, downtime",
-            &scope,
-            shown,
-            Some([low, high]),
-            DOWNTIME,
-        );
+        let shown = minute.step(daemon, &scope).unwrap()["down"].as_f64().map(|down| 60.0 * down);
+        comparison.add("history, downtime", &scope, shown, Some([low, high]), DOWNTIME);
         // A verdict follows each end of an outage by a ping or two.
-        let seconds = truth.downtime(
-            &scope,
-            [start, end].map(|time| time as f64 - links::TIMEOUT),
-        );
+        let seconds = truth.downtime(&scope, [start, end].map(|time| time as f64 - links::TIMEOUT));
         comparison.add(
             "report, downtime",
             &scope,
@@ -356,8 +309,7 @@ fn summary_shows_the_truth_without_ebpf() {
 fn calibrate_summary(program: fn() -> Command, uses_sockets: bool) {
     let runs = links::GROUPS.map(|(group, _)| {
         let net = Net::new();
-        net.monitor
-            .sysctl("net/ipv4/ping_group_range", "0 2147483647");
+        net.monitor.sysctl("net/ipv4/ping_group_range", "0 2147483647");
         let (line, files) = start_line(&net, links::play);
         let hosts: Vec<_> = links::hosts_of(&format!("group={group}")).collect();
         let mut command = program();
@@ -366,12 +318,7 @@ fn calibrate_summary(program: fn() -> Command, uses_sockets: bool) {
             command.arg("--key").arg(files.path().join("key"));
         }
         command.args(hosts.iter().map(|host| host.address.to_string()));
-        (
-            Process::start(&net.monitor, &mut command),
-            line,
-            hosts,
-            (net, files),
-        )
+        (Process::start(&net.monitor, &mut command), line, hosts, (net, files))
     });
     let mut comparison = Comparison::default();
     for (mut process, line, hosts, _kept) in runs {
@@ -389,10 +336,7 @@ fn calibrate_summary(program: fn() -> Command, uses_sockets: bool) {
 }
 
 fn compare_row(summary: &str, host: Host, log: &[LoggedPing], comparison: &mut Comparison) {
-    let pings: Vec<_> = log
-        .iter()
-        .filter(|ping| ping.arrival.host == host.address)
-        .collect();
+    let pings: Vec<_> = log.iter().filter(|ping| ping.arrival.host == host.address).collect();
     let rtts: Vec<_> = pings.iter().copied().filter_map(truth::rtt).collect();
     let (sent, received) = (pings.len() as f64, rtts.len() as f64);
     let fold = |first: f64, add: fn(f64, f64) -> f64| {
@@ -401,9 +345,7 @@ fn compare_row(summary: &str, host: Host, log: &[LoggedPing], comparison: &mut C
     let mean = fold(0.0, |sum, rtt| sum + rtt).map(|sum| sum / received);
     let squares = fold(0.0, |sum, rtt| sum + rtt * rtt);
     let [wire, stamped] = [0, 1].map(|side| (squares[side] / received - mean[side].powi(2)).sqrt());
-    let row = summary
-        .lines()
-        .find_map(|line| line.strip_prefix(&format!("{} ", host.address)));
+    let row = summary.lines().find_map(|line| line.strip_prefix(&format!("{} ", host.address)));
     let mut cells = row.unwrap_or_default().split_whitespace();
     for (column, unit, bounds, tolerance) in [
         ("sent", 1.0, [sent; 2], EXACT),
@@ -412,16 +354,10 @@ fn compare_row(summary: &str, host: Host, log: &[LoggedPing], comparison: &mut C
         ("min", 0.001, fold(f64::INFINITY, f64::min), DELAY),
         ("avg", 0.001, mean, DELAY),
         ("max", 0.001, fold(0.0, f64::max), DELAY),
-        (
-            "mdev",
-            0.001,
-            [wire.min(stamped), wire.max(stamped)],
-            JITTER,
-        ),
+        ("mdev", 0.001, [wire.min(stamped), wire.max(stamped)], JITTER),
     ] {
-        let shown = cells
-            .next()
-            .map(|cell| unit * cell.trim_end_matches('%').parse::<f64>().unwrap());
+        let shown =
+            cells.next().map(|cell| unit * cell.trim_end_matches('%').parse::<f64>().unwrap());
         comparison.add(
             &format!("summary, {column}"),
             &host.scope(),

@@ -24,10 +24,7 @@ const HEALTHY: &str = "
 
 /// A change to [`HEALTHY`], and what is then true of the page.
 const CASES: &[(&str, &str)] = &[
-    (
-        "",
-        r"/of site=ams.*0.000 % of pings lost: 0 of 60 sent\n/s.test(page.innerText)",
-    ),
+    ("", r"/of site=ams.*0.000 % of pings lost: 0 of 60 sent\n/s.test(page.innerText)"),
     (
         "site.unreachable = 0.25",
         "page.innerText.includes('60 sent; the average host was unreachable for 25.000 % of the time')",

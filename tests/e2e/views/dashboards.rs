@@ -91,14 +91,12 @@ fn queries_of_dashboards(names: &[&str]) -> Vec<Query> {
     let mut queries = Vec::new();
     for name in names {
         let dashboard = grafana::file(&format!("dashboards/heartprobe/{name}.json"));
-        queries.extend(
-            list(&dashboard["annotations"]["list"]).map(|annotation| Query {
-                of: format!("{name}: annotations"),
-                expression: grafana::expression(annotation, "5s"),
-                labels: vec!["scope".to_owned()],
-                may_be_empty: false,
-            }),
-        );
+        queries.extend(list(&dashboard["annotations"]["list"]).map(|annotation| Query {
+            of: format!("{name}: annotations"),
+            expression: grafana::expression(annotation, "5s"),
+            labels: vec!["scope".to_owned()],
+            may_be_empty: false,
+        }));
         for panel in list(&dashboard["panels"]) {
             let title = panel["title"].as_str().unwrap();
             let links = list(&panel["fieldConfig"]["defaults"]["links"]);
@@ -137,10 +135,7 @@ fn queries_of_alerts() -> Vec<Query> {
             let description = rule["annotations"]["description"].as_str().unwrap();
             Query {
                 of: title.to_owned(),
-                expression: rule["data"][0]["model"]["expr"]
-                    .as_str()
-                    .unwrap()
-                    .to_owned(),
+                expression: rule["data"][0]["model"]["expr"].as_str().unwrap().to_owned(),
                 labels: between(description, ".Labels.", " ").collect(),
                 may_be_empty: SILENT_ALERTS.contains(&title),
             }
@@ -170,11 +165,7 @@ fn some(answers: impl Fn(u32) -> bool + Send + 'static) -> Behaviour {
     let (mut pings, mut right) = (0, answer());
     Box::new(move |ping| {
         pings += 1;
-        if answers(pings) {
-            right(ping)
-        } else {
-            Vec::new()
-        }
+        if answers(pings) { right(ping) } else { Vec::new() }
     })
 }
 
@@ -237,13 +228,8 @@ fn every_dashboard_query_returns_data() {
 pub fn mesh_queries_return_data(prometheus: &Prometheus<'_>, daemon: &Daemon<'_>) {
     prometheus.until("up", &["1"]);
     let mut open = queries_of_dashboards(&["mesh"]);
-    let alert = queries_of_alerts()
-        .into_iter()
-        .find(|query| query.of == "HeartprobePartition");
-    open.push(Query {
-        may_be_empty: false,
-        ..alert.unwrap()
-    });
+    let alert = queries_of_alerts().into_iter().find(|query| query.of == "HeartprobePartition");
+    open.push(Query { may_be_empty: false, ..alert.unwrap() });
     until_answered(prometheus, open, daemon);
 }
 
@@ -253,15 +239,9 @@ fn until_answered(prometheus: &Prometheus<'_>, mut open: Vec<Query>, daemon: &Da
         open.iter().all(|query| query.may_be_empty).then_some(())
     });
     let missing = open.iter().filter(|query| !query.may_be_empty);
-    let missing: Vec<_> = missing
-        .map(|query| format!("{}: {}", query.of, query.expression))
-        .collect();
-    assert!(
-        done.is_some(),
-        "nothing to tell:\n{}\n{}",
-        missing.join("\n"),
-        daemon.log()
-    );
+    let missing: Vec<_> =
+        missing.map(|query| format!("{}: {}", query.of, query.expression)).collect();
+    assert!(done.is_some(), "nothing to tell:\n{}\n{}", missing.join("\n"), daemon.log());
 }
 
 /// Returns whether a query returns a number; panics if Prometheus refuses it, or it lacks a label that is shown.
@@ -271,11 +251,7 @@ fn has_answer(prometheus: &Prometheus<'_>, query: &Query) -> bool {
         results.unwrap_or_else(|error| panic!("{}: {error}\n{}", query.of, query.expression));
     results.iter().any(|result| {
         for label in &query.labels {
-            assert!(
-                result["metric"].get(label).is_some(),
-                "{}: no {label}: {result}",
-                query.of
-            );
+            assert!(result["metric"].get(label).is_some(), "{}: no {label}: {result}", query.of);
         }
         let value: f64 = result["value"][1].as_str().unwrap().parse().unwrap();
         // Grafana's alert rules fire at any value above -1.

@@ -58,9 +58,7 @@ fn history_survives_a_killed_monitor() {
         scrape.count("heartprobe_events_recorded_timestamp_seconds", &[])
     };
     let earlier = recorded(&daemon.scrape());
-    daemon.until("the event is recorded", NOTED, |scrape| {
-        recorded(scrape) > earlier
-    });
+    daemon.until("the event is recorded", NOTED, |scrape| recorded(scrape) > earlier);
 
     let daemon = daemon.restart(Signal::KILL);
     assert_eq!(dead(&net), before);
@@ -71,25 +69,13 @@ fn history_survives_a_killed_monitor() {
 
     let report = json(&net, &["report", "--since", "1h"]);
     let [worst, best] = [0, 1].map(|place| report["targets"][place].clone());
-    assert_eq!(
-        (&worst["target"], &worst["outages"]),
-        (&DEAD.into(), &1.into())
-    );
-    assert_eq!(
-        (&best["target"], &best["availability"]),
-        (&HOST.into(), &1.0.into()),
-        "{report}"
-    );
+    assert_eq!((&worst["target"], &worst["outages"]), (&DEAD.into(), &1.into()));
+    assert_eq!((&best["target"], &best["availability"]), (&HOST.into(), &1.0.into()), "{report}");
     assert_eq!(report["groups"][0]["down_seconds"], worst["down_seconds"]);
     let mut local = heartprobe();
-    local
-        .args(["report", "--since", "2001-02-03"])
-        .env("TZ", "JST-9");
+    local.args(["report", "--since", "2001-02-03"]).env("TZ", "JST-9");
     let local = net.monitor.enter(|| local.output()).unwrap();
-    assert!(
-        local.stdout.starts_with(b"2001-02-02T15:00:00"),
-        "{local:?}"
-    );
+    assert!(local.stdout.starts_with(b"2001-02-02T15:00:00"), "{local:?}");
     let csv = ask(&net, &["report", "--csv"]);
     assert_eq!(csv.lines().count(), 4, "{csv}");
 
@@ -142,9 +128,8 @@ fn outage_during_a_full_disk_never_counts_as_uptime() {
     let daemon = Daemon::run_by_in(program, folder, &net.monitor, &config);
     let until_recorded = |after| {
         let metric = "heartprobe_events_recorded_timestamp_seconds";
-        let scrape = daemon.until("events are recorded", 4 * NOTED, |scrape| {
-            scrape.count(metric, &[]) > after
-        });
+        let scrape = daemon
+            .until("events are recorded", 4 * NOTED, |scrape| scrape.count(metric, &[]) > after);
         scrape.count(metric, &[])
     };
     daemon.until_targets(126, "up", 4 * NOTED);

@@ -61,11 +61,7 @@ groups: [{name: lan, targets: [198.19.0.1, 198.18.64.0/29, {name: nas, address: 
         first.sort_unstable();
         first == [Some("198.19.0.1"), Some("nas")]
     };
-    assert!(
-        eventually(Duration::from_mins(1), are_last),
-        "{}",
-        daemon.json("latency/fleet")
-    );
+    assert!(eventually(Duration::from_mins(1), are_last), "{}", daemon.json("latency/fleet"));
     assert_eq!(daemon.json("latency/fleet")["count"], 8);
 }
 
@@ -77,9 +73,8 @@ fn first_screen_says_what_is_broken() {
     let daemon = Daemon::run(&net.monitor, ZOMBIE);
     let browser = Browser::start(&net.monitor);
     let shows = |selector: &str, pattern: &str| {
-        browser.until(&format!(
-            "/{pattern}/s.test(document.querySelector('{selector}')?.innerText)"
-        ));
+        browser
+            .until(&format!("/{pattern}/s.test(document.querySelector('{selector}')?.innerText)"));
     };
     let front = format!("http://{}/", Daemon::web());
     browser.run_before_pages(OTHER_ANSWERS);
@@ -87,10 +82,7 @@ fn first_screen_says_what_is_broken() {
     browser.open(&front);
     shows("#headlines a", "^app on web-5$");
     shows("#headlines", r"restarted twice, last at \d\d:\d\d");
-    shows(
-        "#drained",
-        "^3 hosts are up but drained: 198.19.4.1 and 2 more",
-    );
+    shows("#drained", "^3 hosts are up but drained: 198.19.4.1 and 2 more");
     shows(
         "#hosts tbody",
         r"^zombie\s+drained since \d\d:\d\d\s+<b>restart failed\s+web-5.*198.19.4.14 batch\s+[\d.]+ %",
@@ -165,9 +157,8 @@ fn dead_site_is_readable_on_a_phone() {
     let _daemon = Daemon::run(&net.monitor, CONFIG);
     let browser = Browser::start(&net.monitor);
     let shows = |selector: &str, pattern: &str| {
-        browser.until(&format!(
-            "/{pattern}/s.test(document.querySelector('{selector}')?.innerText)"
-        ));
+        browser
+            .until(&format!("/{pattern}/s.test(document.querySelector('{selector}')?.innerText)"));
     };
     let front = format!("http://{}/", Daemon::web());
     browser.set_time_zone("Asia/Kolkata");

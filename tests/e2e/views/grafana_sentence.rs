@@ -38,10 +38,9 @@ fn series(kind: &str) -> Vec<Value> {
 fn sentence_has_the_labels_of_its_alert_and_never_fires() {
     require_programs!("promtool");
     let file = grafana::file("alerting/heartprobe.json");
-    for (title, kind) in [
-        ("HeartprobeServiceDead", "service"),
-        ("HeartprobeTargetZombie", "zombie"),
-    ] {
+    for (title, kind) in
+        [("HeartprobeServiceDead", "service"), ("HeartprobeTargetZombie", "zombie")]
+    {
         let mut rules = list(&file["groups"]).flat_map(|group| list(&group["rules"]));
         let data = &rules.find(|rule| rule["title"] == title).unwrap()["data"];
         let query = data[0]["model"]["expr"].as_str().unwrap();

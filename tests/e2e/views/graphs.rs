@@ -44,11 +44,7 @@ fn record_past(folder: &Path) {
         observed: 1.0,
         ..Summary::default()
     };
-    let down = Summary {
-        observed: 1.0,
-        down: 1.0,
-        ..Summary::default()
-    };
+    let down = Summary { observed: 1.0, down: 1.0, ..Summary::default() };
     let [dead, lossy, slow] = troubled().map(|host| format!("target=web/{host}"));
     let series = [
         (&*dead, down),
@@ -87,10 +83,7 @@ fn groups_zones_and_incidents_have_their_graphs() {
     let dead = host(0, 2);
     fleet.kill(&dead);
     fleet.lose(&format!("ip daddr {}", rack(1)), 30);
-    let open = until_open(
-        &daemon,
-        &[&format!("down target=db/{dead}"), "loss rack=r01"],
-    );
+    let open = until_open(&daemon, &[&format!("down target=db/{dead}"), "loss rack=r01"]);
     for (width, colours) in [(1280, "light"), (390, "dark")] {
         browser.emulate(width, colours);
         assert_zone_shows_only_itself(&browser);
@@ -103,42 +96,24 @@ fn groups_zones_and_incidents_have_their_graphs() {
     assert_quiet(&browser);
 
     let part = json(&daemon, "zones?group=db&label=rack=r00");
-    assert_eq!(
-        part["zones"],
-        json!([{"values": ["ams", "r00"], "states": "41111111"}])
-    );
-    for (query, status) in [
-        ("group=nope", 404),
-        ("of=racks", 400),
-        ("since=1h&until=2h", 400),
-    ] {
-        let answer = daemon
-            .get(&format!("/api/v1/latency/overview?{query}"))
-            .unwrap();
+    assert_eq!(part["zones"], json!([{"values": ["ams", "r00"], "states": "41111111"}]));
+    for (query, status) in [("group=nope", 404), ("of=racks", 400), ("since=1h&until=2h", 400)] {
+        let answer = daemon.get(&format!("/api/v1/latency/overview?{query}")).unwrap();
         assert_eq!(answer.status, status, "{query}: {}", answer.body);
     }
 }
 
 pub fn assert_fits(browser: &Browser<'_>) {
-    assert_eq!(
-        browser.run(&format!("return ({CLIPPED})(document)")),
-        json!([])
-    );
+    assert_eq!(browser.run(&format!("return ({CLIPPED})(document)")), json!([]));
     let fits = "const { scrollWidth, clientWidth } = document.documentElement; return scrollWidth <= clientWidth";
     assert_eq!(browser.run(fits), true);
 }
 
 fn assert_group_has_an_overview(browser: &Browser<'_>) {
     // Without the minutes of this run, in which a busy machine may lose pings.
-    browser.open(&format!(
-        "http://{}/?group=web&since=90m&until=30m",
-        Daemon::web()
-    ));
+    browser.open(&format!("http://{}/?group=web&since=90m&until=30m", Daemon::web()));
     browser.until(&format!("{NAMES}.length === 24"));
-    assert_eq!(
-        browser.run(&format!("return {NAMES}.slice(0, 3)")),
-        json!(troubled())
-    );
+    assert_eq!(browser.run(&format!("return {NAMES}.slice(0, 3)")), json!(troubled()));
     browser.until("document.querySelector('.graphs .figures').textContent === 'down 100 %'");
     assert_fits(browser);
     browser.click("#graphs a[href$='skip=24']");
@@ -173,9 +148,7 @@ fn assert_no_label_is_clipped(browser: &Browser<'_>) {
 
 fn assert_zone_shows_only_itself(browser: &Browser<'_>) {
     let shows = |selector: &str, text: &str| {
-        browser.until(&format!(
-            "document.querySelector('{selector}').textContent === '{text}'"
-        ));
+        browser.until(&format!("document.querySelector('{selector}').textContent === '{text}'"));
     };
     browser.open(&format!("http://{}/?label=site%3Dams", Daemon::web()));
     shows("#place h1", "site ams");

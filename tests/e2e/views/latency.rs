@@ -34,10 +34,7 @@ fn history_survives_a_kill_and_is_drawn() {
     fleet.kill(&host(2, 1));
     let mut daemon = Daemon::run_in(files, &net.monitor, &config);
     let steps = |daemon: &Daemon<'_>, query: &str| {
-        json(daemon, &format!("latency?{query}"))["steps"]
-            .as_array()
-            .unwrap()
-            .clone()
+        json(daemon, &format!("latency?{query}"))["steps"].as_array().unwrap().clone()
     };
     let long = poll(WITHIN, || {
         steps(&daemon, "label=rack=r01")
@@ -45,34 +42,16 @@ fn history_survives_a_kill_and_is_drawn() {
             .find(|step| step["observed"].as_f64() > Some(0.3))
     });
     let step = long.unwrap_or_else(|| panic!("no step\n{}", daemon.log()));
-    assert!(
-        (0.15..0.45).contains(&step["loss"].as_f64().unwrap()),
-        "{step}"
-    );
+    assert!((0.15..0.45).contains(&step["loss"].as_f64().unwrap()), "{step}");
     let [sent, lost, loss] =
         ["pings_sent", "pings_lost", "loss"].map(|key| step[key].as_f64().unwrap());
     // The rack's 13 targets get a ping each second, and a minute's samples can lag by one period.
-    assert!(
-        sent <= 13.0 * 70.0 && (lost / sent - loss).abs() < 0.001,
-        "{step}"
-    );
-    let rtts: Vec<_> = step["rtt_seconds"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .filter_map(Value::as_f64)
-        .collect();
-    assert!(
-        rtts.len() == 5 && rtts.is_sorted() && rtts[0] > 0.0,
-        "{step}"
-    );
+    assert!(sent <= 13.0 * 70.0 && (lost / sent - loss).abs() < 0.001, "{step}");
+    let rtts: Vec<_> =
+        step["rtt_seconds"].as_array().unwrap().iter().filter_map(Value::as_f64).collect();
+    assert!(rtts.len() == 5 && rtts.is_sorted() && rtts[0] > 0.0, "{step}");
     let scope = "site=lon,rack=r01";
-    assert!(
-        daemon
-            .scrape()
-            .metric("heartprobe_scope_loss_ratio", &[("scope", scope)])
-            .is_some()
-    );
+    assert!(daemon.scrape().metric("heartprobe_scope_loss_ratio", &[("scope", scope)]).is_some());
     let dead = format!("group=web&target={}", host(2, 1));
     until_open(&daemon, &["down target=web/198.19.0.1", "loss rack=r01"]);
 
@@ -80,20 +59,14 @@ fn history_survives_a_kill_and_is_drawn() {
     daemon = daemon.restart(Signal::KILL);
     let report = json(&daemon, "latency?label=site=lon,rack=r01&since=30d");
     assert_eq!(
-        (
-            report["step_seconds"].as_u64(),
-            report["incidents"][0]["kind"].as_str()
-        ),
+        (report["step_seconds"].as_u64(), report["incidents"][0]["kind"].as_str()),
         (Some(3_600), Some("loss"))
     );
     assert!(steps(&daemon, "label=rack=r01").contains(&step));
     let report = json(&daemon, &format!("latency?{dead}"));
     assert_eq!(report["steps"][0]["rtt_seconds"], Value::Null);
     // It may have been sampled once before it was dead.
-    assert!(
-        report["availability"][2]["availability"].as_f64().unwrap() < 0.6,
-        "{report}"
-    );
+    assert!(report["availability"][2]["availability"].as_f64().unwrap() < 0.6, "{report}");
     assert_eq!(report["incidents"].as_array().unwrap().len(), 1);
     assert_csv_and_refusals(&daemon);
     assert_report_describes_its_scopes(&daemon);
@@ -107,35 +80,16 @@ fn assert_report_describes_its_scopes(daemon: &Daemon<'_>) {
     assert_eq!(scope("rack=r01")["has_other_hosts"], false);
     assert_eq!(scope("rack=r01&group=web")["has_other_hosts"], true);
     let with_dead_host = scope("rack=r02");
-    assert!(
-        with_dead_host["unreachable"].as_f64() > Some(0.0),
-        "{with_dead_host}"
-    );
+    assert!(with_dead_host["unreachable"].as_f64() > Some(0.0), "{with_dead_host}");
 }
 
 fn assert_csv_and_refusals(daemon: &Daemon<'_>) {
-    let csv = daemon
-        .get("/api/v1/latency?group=db&format=csv")
-        .unwrap()
-        .body;
-    let [head, first] = [0, 1].map(|line| {
-        csv.lines()
-            .nth(line)
-            .unwrap()
-            .split(',')
-            .collect::<Vec<_>>()
-    });
-    assert_eq!(
-        (head[3], head.len(), first.len()),
-        ("rtt_p50_seconds", 15, 15),
-        "{csv}"
-    );
+    let csv = daemon.get("/api/v1/latency?group=db&format=csv").unwrap().body;
+    let [head, first] =
+        [0, 1].map(|line| csv.lines().nth(line).unwrap().split(',').collect::<Vec<_>>());
+    assert_eq!((head[3], head.len(), first.len()), ("rtt_p50_seconds", 15, 15), "{csv}");
     for (query, status, text) in [
-        (
-            "label=rack=r01&format=csv",
-            200,
-            ",198.18.0.1,198.19.32.0/24\r\n",
-        ),
+        ("label=rack=r01&format=csv", 200, ",198.18.0.1,198.19.32.0/24\r\n"),
         ("group=plain&target=198.19.200.1", 200, "set history: on"),
         ("label=rack=~r0[12]", 200, "no single zone"),
         ("group=nope", 404, "no group"),
@@ -143,11 +97,7 @@ fn assert_csv_and_refusals(daemon: &Daemon<'_>) {
         ("group=web&since=1h&until=2h", 400, "before until"),
     ] {
         let answer = daemon.get(&format!("/api/v1/latency?{query}")).unwrap();
-        assert!(
-            answer.status == status && answer.body.contains(text),
-            "{query}: {}",
-            answer.body
-        );
+        assert!(answer.status == status && answer.body.contains(text), "{query}: {}", answer.body);
     }
 }
 
@@ -162,10 +112,7 @@ fn assert_graphs_are_drawn(net: &Net) {
         is_drawn("median"),
         is_drawn("loss")
     ));
-    browser.open(&format!(
-        "http://127.0.0.1:9862/targets/web/{}?since=1h",
-        host(2, 1)
-    ));
+    browser.open(&format!("http://127.0.0.1:9862/targets/web/{}?since=1h", host(2, 1)));
     browser.until(&is_drawn("down"));
     browser.click(".smoke-head a[href$='365d']");
     browser.until("location.search === '?since=365d' && document.querySelector('.smoke-head [aria-current=true]').textContent === 'year'");
@@ -203,19 +150,12 @@ fn failing_disk_is_logged_and_stops_no_verdict() {
     let net = Net::new();
     let (fleet, files) = (Racks::start(&net, 1, 4), folder());
     fs::write(files.path().join("latency"), "no folder").unwrap();
-    let config = format!(
-        "defaults: {{interval: 1s}}\n{}",
-        fleet.configure(files.path())
-    );
+    let config = format!("defaults: {{interval: 1s}}\n{}", fleet.configure(files.path()));
     let daemon = Daemon::run_in(files, &net.monitor, &config);
     until_all_up(&daemon, &fleet);
-    poll(WITHIN, || {
-        daemon.lines_with("cannot record delay and loss in ").pop()
-    })
-    .expect("it is logged");
+    poll(WITHIN, || daemon.lines_with("cannot record delay and loss in ").pop())
+        .expect("it is logged");
     assert_eq!(daemon.get("/api/v1/latency?group=web").unwrap().status, 503);
     fleet.kill(&host(0, 1));
-    daemon.until("it is dead", WITHIN, |scrape| {
-        scrape.state(&host(0, 1)) == Some(State::Dead)
-    });
+    daemon.until("it is dead", WITHIN, |scrape| scrape.state(&host(0, 1)) == Some(State::Dead));
 }

@@ -32,8 +32,7 @@ fn config() -> String {
 }
 
 fn kill(net: &Net, hosts: &str) {
-    net.fleet
-        .ip(&format!("route add blackhole {hosts} table local"));
+    net.fleet.ip(&format!("route add blackhole {hosts} table local"));
 }
 
 /// Waits until a query of each panel, by dashboard, title and position, has these values.
@@ -71,11 +70,7 @@ fn rack_behind_a_dead_switch_is_counted_and_listed() {
             ("group", "Dead", 0, &["10"]),
         ],
     );
-    until_shown(
-        &prometheus,
-        "beats",
-        &[("fleet", "Newest outages", 1, &["4"])],
-    );
+    until_shown(&prometheus, "beats", &[("fleet", "Newest outages", 1, &["4"])]);
 }
 
 #[test]
@@ -92,41 +87,26 @@ fn split_cluster_shows_the_verdicts_of_its_majority() {
             .args(["run", "--config.file=site.yml", "--storage.path=."])
             .arg("--web.listen-address=0.0.0.0:9862")
             .current_dir(disk.path());
-        (
-            Process::start(cluster.namespace(number), &mut command),
-            disk,
-        )
+        (Process::start(cluster.namespace(number), &mut command), disk)
     });
     let targets: Vec<_> = addresses.iter().map(|ip| format!("{ip}:9862")).collect();
     let job = format!("- {{job_name: heartprobe, static_configs: [{{targets: {targets:?}}}]}}\n");
     let prometheus = Prometheus::start_with_only(&net.monitor, &job, "");
     prometheus.until("sum(heartprobe_targets{state='up'})", &["66"]);
-    prometheus.until(
-        "count by (cluster_identity) (heartprobe_monitor_info)",
-        &["3"],
-    );
+    prometheus.until("count by (cluster_identity) (heartprobe_monitor_info)", &["3"]);
 
     // A path that only one monitor loses does not count as downtime, but it is in that monitor's report.
-    let cut_path = |verb| {
-        net.fleet.ip(&format!(
-            "rule {verb} from 198.19.1.8/29 to 198.18.0.1 blackhole"
-        ))
-    };
+    let cut_path =
+        |verb| net.fleet.ip(&format!("rule {verb} from 198.19.1.8/29 to 198.18.0.1 blackhole"));
     cut_path("add");
     let report = || printed(&net.monitor, "report");
-    assert!(
-        eventually(WITHIN, || report().contains("\ndisputed ")),
-        "{}",
-        report()
-    );
+    assert!(eventually(WITHIN, || report().contains("\ndisputed ")), "{}", report());
     assert!(report().contains("measured from mon-0"), "{}", report());
     cut_path("del");
 
     let isolate = |number| {
         for port in ["sport", "dport"] {
-            cluster
-                .namespace(number)
-                .ip(&format!("rule add {port} 4864 blackhole"));
+            cluster.namespace(number).ip(&format!("rule add {port} 4864 blackhole"));
         }
     };
     isolate(2);
@@ -152,9 +132,6 @@ fn split_cluster_shows_the_verdicts_of_its_majority() {
     until_shown(
         &prometheus,
         "web",
-        &[
-            ("fleet", "Unknown", 0, &["8"]),
-            ("fleet", "Hosts", 0, &["20"]),
-        ],
+        &[("fleet", "Unknown", 0, &["8"]), ("fleet", "Hosts", 0, &["20"])],
     );
 }

@@ -91,10 +91,7 @@ fn assert_links_have_names(browser: &Browser<'_>) {
          })",
     );
     let address = "http://198.18.0.2/a%20b";
-    assert_eq!(
-        links,
-        json!(["", address, format!("{address}/c%2Fd {address}")])
-    );
+    assert_eq!(links, json!(["", address, format!("{address}/c%2Fd {address}")]));
 }
 
 /// Asserts that whatever got into the page could neither load something nor run.
@@ -146,15 +143,10 @@ fn dead_host_is_shown_and_explained() {
     browser.until(&lists(victim));
     browser.until(&map_shows("dead"));
     browser.until("document.title.startsWith('1 dead')");
-    browser.until(&format!(
-        "document.querySelector('#changes').innerText.includes('{victim}')"
-    ));
+    browser.until(&format!("document.querySelector('#changes').innerText.includes('{victim}')"));
 
     // Who is in maintenance is counted apart.
-    maintenance(
-        &net,
-        &["add", victim, "--for", "1h", "--reason", "a new disk"],
-    );
+    maintenance(&net, &["add", victim, "--for", "1h", "--reason", "a new disk"]);
     browser.open(PAGE);
     browser.until(&lists("No host is down"));
     browser.until("document.title.startsWith('heartprobe')");
@@ -212,14 +204,10 @@ fn small_fleet_shows_delay_and_loss_at_once() {
     let browser = Browser::start(&net.monitor);
     browser.open(PAGE);
     let matches = |selector: &str, pattern: &str| {
-        browser.until(&format!(
-            "/{pattern}/s.test(document.querySelector('{selector}').innerText)"
-        ));
+        browser
+            .until(&format!("/{pattern}/s.test(document.querySelector('{selector}').innerText)"));
     };
-    matches(
-        "#hosts",
-        &format!(r"{empty}.*{fast}.*{slow}.*\d\d\d ms\s+[\d.]+ ms\s+[\d.]+ %"),
-    );
+    matches("#hosts", &format!(r"{empty}.*{fast}.*{slow}.*\d\d\d ms\s+[\d.]+ ms\s+[\d.]+ %"));
     matches("#beside", r"g1\s+0\s+1\s+\d\d\d ms\s+\d\d\d ms\s+[\d.]+ %");
     browser.until("document.querySelectorAll('#hosts .sparkline').length === 3");
     browser.click("#hosts .rtt a");
@@ -337,9 +325,7 @@ fn changes_of_the_configuration_are_explained() {
         ("?state=ded", "ded", "state=ded", 2),
     ] {
         browser.open(&format!("{PAGE}{address}"));
-        browser.until(&format!(
-            "document.querySelector('#problem').innerText.includes('{told}')"
-        ));
+        browser.until(&format!("document.querySelector('#problem').innerText.includes('{told}')"));
         browser.until(&format!("{} > 2", requests("api.v1.monitor")));
         let asked = browser.run(&format!("return {}", requests(asked)));
         assert!(asked.as_u64() <= Some(most), "{address}: {asked}");

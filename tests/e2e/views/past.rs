@@ -48,10 +48,7 @@ fn record_delays(storage: &Path, start: u64) {
             let series = SITES.map(|site| {
                 let hours = (time..time + tier.step).step_by(3_600);
                 let hours = hours.map(|hour| (step(site, hour), 3_600.0 / tier.step as f64));
-                (
-                    identity(&format!("site={site}")),
-                    Summary::merge(&hours.collect::<Vec<_>>()),
-                )
+                (identity(&format!("site={site}")), Summary::merge(&hours.collect::<Vec<_>>()))
             });
             store.write(tier, time, &series).unwrap();
         }
@@ -107,9 +104,7 @@ fn finished_periods_keep_their_figures_or_say_what_is_missing() {
     let roster = files.path().join("roster");
     let daemon = Daemon::run_in(files, &net.monitor, &config("site", &SITES));
     daemon.until_targets(3, "up", WITHIN);
-    poll(WITHIN, || fs::read_dir(&roster).ok()?.next())
-        .expect("the hosts are saved")
-        .unwrap();
+    poll(WITHIN, || fs::read_dir(&roster).ok()?.next()).expect("the hosts are saved").unwrap();
     let date = |day| rfc3339(1_000 * (start + day * DAY));
     let days = |first, end| format!("since={}&until={}", date(first), date(end));
     let report = |first, end| daemon.json(&format!("report?by=site&{}", days(first, end)));
@@ -121,11 +116,7 @@ fn finished_periods_keep_their_figures_or_say_what_is_missing() {
         assert!((0.077..0.082).contains(&p95.unwrap()), "{report:#}");
         assert_eq!(report["missing"], Value::Null);
     }
-    assert!(
-        report(190, 220)["missing"]
-            .to_string()
-            .contains("is damaged")
-    );
+    assert!(report(190, 220)["missing"].to_string().contains("is damaged"));
 
     // One site is renamed, and one closes.
     daemon.configure(&config("site", &["ams", "ber"]));
@@ -140,15 +131,8 @@ fn finished_periods_keep_their_figures_or_say_what_is_missing() {
         &net.monitor,
         &format!("report --by site --since {} --until {}", date(30), date(61)),
     );
-    assert!(
-        text.contains("31 days") && !text.contains("host-hours"),
-        "{text}"
-    );
-    assert_eq!(
-        text.matches("no reply to 3 probes in a row").count(),
-        1,
-        "{text}"
-    );
+    assert!(text.contains("31 days") && !text.contains("host-hours"), "{text}");
+    assert_eq!(text.matches("no reply to 3 probes in a row").count(), 1, "{text}");
 
     let browser = Browser::start(&net.monitor);
     browser.open(&format!("http://{}/report?{}", Daemon::web(), days(30, 61)));
@@ -160,9 +144,6 @@ fn finished_periods_keep_their_figures_or_say_what_is_missing() {
     daemon.configure(&config("region, site", &["ams", "ber"]));
     daemon.reload_and_wait();
     let missing = report(30, 61)["network"]["missing"].to_string();
-    assert!(
-        missing.contains("no delay and loss for region=eu,site=ams"),
-        "{missing}"
-    );
+    assert!(missing.contains("no delay and loss for region=eu,site=ams"), "{missing}");
     assert!(graph("ams")["notices"].to_string().contains("new level"));
 }

@@ -33,10 +33,7 @@ fn prometheus_answers_queries_about_the_fleet() {
     prometheus.until("heartprobe_targets{group='test', state='dead'}", &["1"]);
     prometheus.until("sum(heartprobe_targets)", &["4"]);
     prometheus.until("heartprobe_target_state{target='198.19.0.2'}", &["2"]);
-    prometheus.until(
-        "sum(rate(heartprobe_target_pongs_total[10s])) > bool 0",
-        &["1"],
-    );
+    prometheus.until("sum(rate(heartprobe_target_pongs_total[10s])) > bool 0", &["1"]);
     prometheus.until(
         "histogram_quantile(0.5, rate(heartprobe_rtt_seconds_bucket[10s])) < bool 1",
         &["1"],
@@ -62,12 +59,7 @@ fn promtool_accepts_the_metrics() {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    promtool
-        .stdin
-        .take()
-        .unwrap()
-        .write_all(daemon.metrics().as_bytes())
-        .unwrap();
+    promtool.stdin.take().unwrap().write_all(daemon.metrics().as_bytes()).unwrap();
     let verdict = promtool.wait_with_output().unwrap();
     let said = String::from_utf8_lossy(&verdict.stderr);
     assert!(verdict.status.success() && said.is_empty(), "{said}");
@@ -82,32 +74,14 @@ fn every_metric_used_elsewhere_exists() {
     let daemon = Daemon::run(&net.monitor, &config);
     let scrape = daemon.until_state("198.19.0.1", State::Up);
     let of_target = [("group", "test"), ("target", "198.19.0.1"), ("dc", "ams")];
-    for name in [
-        "up",
-        "state",
-        "missed",
-        "rtt_seconds",
-        "pings_total",
-        "pongs_total",
-        "late_total",
-    ] {
+    for name in ["up", "state", "missed", "rtt_seconds", "pings_total", "pongs_total", "late_total"]
+    {
         let name = format!("heartprobe_target_{name}");
         assert!(scrape.metric(&name, &of_target).is_some(), "{name}");
     }
-    for state in [
-        "pending",
-        "up",
-        "overloaded",
-        "critical",
-        "dead",
-        "zombie",
-        "unknown",
-    ] {
+    for state in ["pending", "up", "overloaded", "critical", "dead", "zombie", "unknown"] {
         let labels = [("group", "test"), ("state", state)];
-        assert!(
-            scrape.metric("heartprobe_targets", &labels).is_some(),
-            "{state}"
-        );
+        assert!(scrape.metric("heartprobe_targets", &labels).is_some(), "{state}");
     }
     for fate in ["ok", "late", "duplicate", "stale", "forged", "malformed"] {
         scrape.fate(fate);

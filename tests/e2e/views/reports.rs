@@ -26,8 +26,7 @@ const WITHIN: Duration = Duration::from_secs(40);
 #[track_caller]
 fn row<'a>(report: &'a Value, list: &str, key: &str, name: &str) -> &'a Value {
     let mut rows = report[list].as_array().unwrap().iter();
-    rows.find(|row| row[key] == name)
-        .unwrap_or_else(|| panic!("no {name} in {report:#}"))
+    rows.find(|row| row[key] == name).unwrap_or_else(|| panic!("no {name} in {report:#}"))
 }
 
 #[test]
@@ -38,10 +37,7 @@ fn report_tells_outages_from_maintenance_and_keeps_the_past() {
     let config = fleet.configure(files.path()) + FAST;
     let daemon = Daemon::run_in(files, &net.monitor, &config);
     until_all_up(&daemon, &fleet);
-    printed(
-        &net.monitor,
-        "maintenance add tor-r01 --for 1h --reason firmware",
-    );
+    printed(&net.monitor, "maintenance add tor-r01 --for 1h --reason firmware");
     let is_recorded = || {
         (json(&daemon, "report?group=switch")["total"]["maintenance_seconds"].as_f64()? > 0.0)
             .then_some(())
@@ -70,10 +66,7 @@ fn report_tells_outages_from_maintenance_and_keeps_the_past() {
         [&behind["cause"], &behind["outages"]],
         [&Value::from("behind tor-r00, which is dead"), &1.into()]
     );
-    assert!(
-        broken["outages"] == 9 && broken["budget_left"].as_f64() < Some(0.0),
-        "{broken:#}"
-    );
+    assert!(broken["outages"] == 9 && broken["budget_left"].as_f64() < Some(0.0), "{broken:#}");
     assert!(
         planned["maintenance_seconds"].as_f64() > Some(0.0)
             && planned["down_seconds"].as_f64() < broken["down_seconds"].as_f64()
@@ -84,28 +77,17 @@ fn report_tells_outages_from_maintenance_and_keeps_the_past() {
             && well["observed"].as_f64() < Some(0.01),
         "{well:#}"
     );
-    assert!(
-        report["missing"]
-            .as_str()
-            .unwrap()
-            .contains(" of 30 days; it has no record from ")
-    );
+    assert!(report["missing"].as_str().unwrap().contains(" of 30 days; it has no record from "));
     assert_eq!(
         [broken, well, &report["total"]].map(|row| row["incidents"].as_u64()),
         [Some(1), None, Some(1)]
     );
     assert_eq!(report["incidents"][0]["incident"]["scope"], "rack=r00");
-    let [cost, down] = [
-        &report["incidents"][0]["host_seconds"],
-        &broken["down_seconds"],
-    ]
-    .map(|seconds| seconds.as_f64().unwrap());
+    let [cost, down] = [&report["incidents"][0]["host_seconds"], &broken["down_seconds"]]
+        .map(|seconds| seconds.as_f64().unwrap());
     assert!(0.0 < cost && cost <= down + 0.001, "{report:#}");
     assert_eq!(daemon.get("/api/v1/report?by=stie").unwrap().status, 400);
-    assert_eq!(
-        json(&daemon, "report?label=site%3Dfra")["incidents"],
-        serde_json::json!([])
-    );
+    assert_eq!(json(&daemon, "report?label=site%3Dfra")["incidents"], serde_json::json!([]));
 
     // The group of the host is renamed while the monitor is stopped.
     daemon.configure(&config.replace("name: web", "name: www"));
@@ -113,10 +95,7 @@ fn report_tells_outages_from_maintenance_and_keeps_the_past() {
     until_all_up(&daemon, &fleet);
     let later = json(&daemon, "report?label=rack%3Dr00");
     let [web, www] = ["web", "www"].map(|group| row(&later, "groups", "group", group));
-    assert_eq!(
-        [&web["targets"], &web["outages"], &www["outages"]],
-        [2, 2, 0]
-    );
+    assert_eq!([&web["targets"], &web["outages"], &www["outages"]], [2, 2, 0]);
     assert_eq!(
         row(&later, "targets", "target", &host(0, 1))["down_seconds"],
         behind["down_seconds"]
@@ -154,42 +133,12 @@ fn assert_form_takes_periods(browser: &Browser<'_>) {
     browser.until("document.querySelector('input[name=period]').value === '2020-01' && document.querySelector('.report')");
     // In Berlin the clocks go forward on 29 March 2026, and in Havana they skip midnight on 8 March.
     for (period, zone, now, expected) in [
-        (
-            "Last  night",
-            "Europe/Berlin",
-            "2026-03-29T20:00Z",
-            "2026-03-28T17:00 2026-03-29T06:00",
-        ),
-        (
-            "last night",
-            "Asia/Tokyo",
-            "2026-12-31T18:00Z",
-            "2026-12-31T09:00 2026-12-31T23:00",
-        ),
-        (
-            "yesterday",
-            "-03:30",
-            "2026-03-01T03:00Z",
-            "2026-02-27T03:30 2026-02-28T03:30",
-        ),
-        (
-            "last week",
-            "UTC",
-            "2026-03-29T20:00Z",
-            "2026-03-16T00:00 2026-03-23T00:00",
-        ),
-        (
-            "last month",
-            "UTC",
-            "2026-01-31T20:00Z",
-            "2025-12-01T00:00 2026-01-01T00:00",
-        ),
-        (
-            "2026-03-08",
-            "America/Havana",
-            "2026-04-01T00:00Z",
-            "2026-03-08T05:00 2026-03-09T04:00",
-        ),
+        ("Last  night", "Europe/Berlin", "2026-03-29T20:00Z", "2026-03-28T17:00 2026-03-29T06:00"),
+        ("last night", "Asia/Tokyo", "2026-12-31T18:00Z", "2026-12-31T09:00 2026-12-31T23:00"),
+        ("yesterday", "-03:30", "2026-03-01T03:00Z", "2026-02-27T03:30 2026-02-28T03:30"),
+        ("last week", "UTC", "2026-03-29T20:00Z", "2026-03-16T00:00 2026-03-23T00:00"),
+        ("last month", "UTC", "2026-01-31T20:00Z", "2025-12-01T00:00 2026-01-01T00:00"),
+        ("2026-03-08", "America/Havana", "2026-04-01T00:00Z", "2026-03-08T05:00 2026-03-09T04:00"),
         ("12h", "UTC", "2026-04-01T00:00Z", "12h"),
         ("2026-02-30", "UTC", "2026-04-01T00:00Z", "unknown period"),
         ("today", "Mars", "2026-04-01T00:00Z", "unknown time zone"),
@@ -223,31 +172,18 @@ fn csv_has_all_rows() {
     let listed = || printed(&net.monitor, "report").matches(" 198.19.").count();
     until("up");
     assert_eq!(listed(), 0, "the table has no hosts that were never down");
-    net.fleet
-        .ip("route add blackhole 198.19.0.0/21 table local");
+    net.fleet.ip("route add blackhole 198.19.0.0/21 table local");
     until("dead");
     assert!(poll(WITHIN, || (listed() >= 100).then_some(())).is_some());
-    assert_eq!(
-        printed(&net.monitor, "report --csv").lines().count(),
-        2 + 2_046
-    );
-    assert_eq!(
-        printed(&net.monitor, "report --csv --limit 5")
-            .lines()
-            .count(),
-        2 + 5
-    );
+    assert_eq!(printed(&net.monitor, "report --csv").lines().count(), 2 + 2_046);
+    assert_eq!(printed(&net.monitor, "report --csv --limit 5").lines().count(), 2 + 5);
     let deaths = || {
         printed(&net.monitor, "events --csv --state dead")
             .lines()
             .filter(|line| line.contains(",critical,dead,"))
             .count()
     };
-    assert!(
-        poll(WITHIN, || (deaths() == 2_046).then_some(())).is_some(),
-        "{}",
-        deaths()
-    );
+    assert!(poll(WITHIN, || (deaths() == 2_046).then_some(())).is_some(), "{}", deaths());
 }
 
 #[test]
@@ -255,10 +191,8 @@ fn paused_monitor_observes_nothing() {
     require_root!();
     let net = Net::new();
     let _reflector = Process::start(&net.fleet, heartprobe().arg("reflect"));
-    let daemon = Daemon::run(
-        &net.monitor,
-        &format!("{FAST}groups: [{{name: web, targets: [198.19.0.1]}}]"),
-    );
+    let daemon =
+        Daemon::run(&net.monitor, &format!("{FAST}groups: [{{name: web, targets: [198.19.0.1]}}]"));
     daemon.until("the history is recorded", WITHIN, |scrape| {
         scrape.sum("heartprobe_events_recorded_timestamp_seconds", &[]) > 0
     });
@@ -269,11 +203,7 @@ fn paused_monitor_observes_nothing() {
     });
     daemon.signal(Signal::CONT);
     let total = || json(&daemon, &format!("report?since={since}&until={until}"))["total"].clone();
-    assert!(
-        poll(WITHIN, || (total()["observed"] == 0.0).then_some(())).is_some(),
-        "{}",
-        total()
-    );
+    assert!(poll(WITHIN, || (total()["observed"] == 0.0).then_some(())).is_some(), "{}", total());
 }
 
 #[test]
@@ -290,10 +220,7 @@ fn boot_of_a_discovered_host_is_no_outage() {
     daemon.until("the history is recorded", WITHIN, |scrape| {
         scrape.sum("heartprobe_events_recorded_timestamp_seconds", &[]) > 0
     });
-    daemon.write(
-        "hosts.json",
-        &format!(r#"[{{"targets": ["{discovered}"]}}]"#),
-    );
+    daemon.write("hosts.json", &format!(r#"[{{"targets": ["{discovered}"]}}]"#));
     daemon.reload(&config(&[configured]));
     let until_both = |state: State| {
         daemon.until(&format!("both are {state:?}"), WITHIN, |scrape| {
@@ -316,10 +243,7 @@ fn boot_of_a_discovered_host_is_no_outage() {
     let hosts = HOSTS.map(|host| Host::start(&net.fleet, host));
     until_both(State::Up);
     let report = until_outages([1, 0]);
-    assert_eq!(
-        row(&report, "targets", "target", discovered)["down_seconds"],
-        0.0
-    );
+    assert_eq!(row(&report, "targets", "target", discovered)["down_seconds"], 0.0);
     drop(hosts);
     until_both(State::Dead);
     until_outages([2, 1]);

@@ -35,11 +35,7 @@ groups:
     let daemon = Daemon::run(&net.monitor, &config);
     let scrape = daemon.until_state("silent", State::Zombie);
     assert_eq!(scrape.sum("heartprobe_maintenance_targets", &[]), 0);
-    let warned = || {
-        daemon
-            .lines_with("a maintenance window covers no host")
-            .pop()
-    };
+    let warned = || daemon.lines_with("a maintenance window covers no host").pop();
     assert!(poll(WITHIN, warned).is_some(), "{}", daemon.log());
 
     let mut report = heartprobe();

@@ -22,9 +22,7 @@ fn ask(net: &Net, arguments: &str) -> (Option<i32>, Vec<String>) {
     command.args(arguments.split(' '));
     let output = net.monitor.enter(|| command.output()).unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    let lines = text
-        .lines()
-        .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
+    let lines = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
     (output.status.code(), lines.collect())
 }
 
@@ -52,24 +50,13 @@ fn service_has_one_row_for_all_its_hosts() {
         "api 1 of 2 up 1 dead: no heartbeat for longer than session_timeout",
         "api-log 3 of 3 up",
     ];
-    assert_eq!(
-        ask(&net, "services"),
-        (Some(0), rows.map(String::from).into())
-    );
+    assert_eq!(ask(&net, "services"), (Some(0), rows.map(String::from).into()));
     let (_, hosts) = ask(&net, "services api");
-    let hosts: Vec<Vec<_>> = hosts
-        .iter()
-        .map(|row| row.split(' ').skip(1).take(2).collect())
-        .collect();
-    assert_eq!(
-        hosts,
-        [["target", "state"], [HOSTS[1], "dead"], [HOSTS[0], "up"]]
-    );
+    let hosts: Vec<Vec<_>> =
+        hosts.iter().map(|row| row.split(' ').skip(1).take(2).collect()).collect();
+    assert_eq!(hosts, [["target", "state"], [HOSTS[1], "dead"], [HOSTS[0], "up"]]);
     let (code, error) = ask(&net, "services ap");
-    assert!(
-        code == Some(2) && error[0].contains("there is no service \"ap\""),
-        "{error:?}"
-    );
+    assert!(code == Some(2) && error[0].contains("there is no service \"ap\""), "{error:?}");
 
     let count = |state| {
         let labels = [("service", "api"), ("state", state)];
@@ -81,21 +68,13 @@ fn service_has_one_row_for_all_its_hosts() {
         let report = daemon.json(&format!("report?service={service}"));
         [&report["target_count"], &report["total"]["outages"]].map(serde_json::Value::as_u64)
     };
-    let is_recorded = poll(WITHIN, || {
-        (figures("api") == [Some(2), Some(1)]).then_some(())
-    });
+    let is_recorded = poll(WITHIN, || (figures("api") == [Some(2), Some(1)]).then_some(()));
     assert!(is_recorded.is_some(), "{:?}", figures("api"));
     let (code, report) = ask(&net, "report --service api-log");
-    assert!(
-        code == Some(0) && report[0].starts_with("service api-log, "),
-        "{report:?}"
-    );
+    assert!(code == Some(0) && report[0].starts_with("service api-log, "), "{report:?}");
     assert_eq!(figures("api-log"), [Some(3), Some(0)]);
     let (code, error) = ask(&net, "report --service ap");
-    assert!(
-        code == Some(2) && error[0].contains("had the service \"ap\""),
-        "{error:?}"
-    );
+    assert!(code == Some(2) && error[0].contains("had the service \"ap\""), "{error:?}");
 }
 
 #[test]
@@ -128,15 +107,8 @@ fn host_that_flaps_by_several_services_names_them() {
     }
     let flapping = || daemon.json("incidents?kind=flapping").to_string();
     let has_count = || flapping().contains("; 3 outages of api and db in ");
-    assert!(
-        poll(WITHIN, || has_count().then_some(())).is_some(),
-        "{}",
-        daemon.json("incidents")
-    );
-    assert_eq!(
-        daemon.json("report")["network"]["incidents"],
-        serde_json::json!([])
-    );
+    assert!(poll(WITHIN, || has_count().then_some(())).is_some(), "{}", daemon.json("incidents"));
+    assert_eq!(daemon.json("report")["network"]["incidents"], serde_json::json!([]));
 }
 
 #[test]
@@ -145,10 +117,7 @@ fn crash_loop_names_its_service_and_is_no_fault_of_the_network() {
     let net = Net::new();
     let host = Host::start(&net.fleet, HOSTS[0]);
     let settings = "session_timeout: 1h, services: [api, db], late_after:";
-    let daemon = Daemon::run(
-        &net.monitor,
-        &fleet(&HOSTS[..1]).replace("late_after:", settings),
-    );
+    let daemon = Daemon::run(&net.monitor, &fleet(&HOSTS[..1]).replace("late_after:", settings));
     let [api, db] =
         ["api", "db"].map(|name| Service::of(HOSTS[0], name).by_hand().start(&net.fleet));
     db.beats(2);
@@ -161,27 +130,11 @@ fn crash_loop_names_its_service_and_is_no_fault_of_the_network() {
         daemon.until_state(HOSTS[0], State::Up);
     }
     let flapping = || daemon.json("incidents?kind=flapping")["incidents"][0].clone();
-    let has_count = || {
-        flapping()["summary"]
-            .to_string()
-            .contains("; api failed 4 times in ")
-    };
-    assert!(
-        poll(WITHIN, || has_count().then_some(())).is_some(),
-        "{}",
-        daemon.json("incidents")
-    );
+    let has_count = || flapping()["summary"].to_string().contains("; api failed 4 times in ");
+    assert!(poll(WITHIN, || has_count().then_some(())).is_some(), "{}", daemon.json("incidents"));
     let detail = daemon.json(&format!("incidents/{}", flapping()["id"].as_str().unwrap()));
-    assert!(
-        detail["first_step"]
-            .to_string()
-            .contains("the service keeps failing"),
-        "{detail}"
-    );
-    assert_eq!(
-        daemon.json("report")["network"]["incidents"],
-        serde_json::json!([])
-    );
+    assert!(detail["first_step"].to_string().contains("the service keeps failing"), "{detail}");
+    assert_eq!(daemon.json("report")["network"]["incidents"], serde_json::json!([]));
 
     api.send(&api.withhold().with_failure());
     let page = || daemon.json("incidents?kind=service").to_string();
@@ -196,15 +149,7 @@ fn crash_loop_names_its_service_and_is_no_fault_of_the_network() {
         host.now(answer());
         daemon.until_state(HOSTS[0], State::Up);
     }
-    let is_cleared = || {
-        flapping()["summary"]
-            .as_str()
-            .filter(|text| !text.contains("api"))
-            .map(drop)
-    };
-    assert!(
-        poll(WITHIN, is_cleared).is_some(),
-        "{}",
-        daemon.json("incidents")
-    );
+    let is_cleared =
+        || flapping()["summary"].as_str().filter(|text| !text.contains("api")).map(drop);
+    assert!(poll(WITHIN, is_cleared).is_some(), "{}", daemon.json("incidents"));
 }

@@ -46,9 +46,7 @@ fn record_past(series: &[(String, [u32; 2], f64)]) -> (TempDir, u64) {
             };
             (identity(name), summary)
         });
-        store
-            .append(now - 60 * ago, &step.collect::<Vec<_>>())
-            .unwrap();
+        store.append(now - 60 * ago, &step.collect::<Vec<_>>()).unwrap();
     }
     (files, now - 3_600)
 }
@@ -76,11 +74,8 @@ fn small_reroute_is_found_among_300_sites() {
         json!({"name": format!("h{site}"), "address": address, "labels": {"site": format!("s{site}"), "rack": "r1"}})
     });
     let groups = json!([{"name": "web", "targets": hosts.collect::<Vec<_>>()}]);
-    let daemon = Daemon::run_in(
-        files,
-        &net.monitor,
-        &format!("topology: [site, rack]\ngroups: {groups}"),
-    );
+    let daemon =
+        Daemon::run_in(files, &net.monitor, &format!("topology: [site, rack]\ngroups: {groups}"));
     until_outlined(&daemon, 300);
     let browser = Browser::start(&net.monitor);
     browser.set_time_zone("Asia/Kolkata");
@@ -147,9 +142,7 @@ fn fleet_without_sites_shows_its_hosts_or_its_groups() {
     let browser = Browser::start(&net.monitor);
     let front = format!("http://{}/", Daemon::web());
     browser.open(&front);
-    browser.until(&format!(
-        "{NAMES}.join() === '198.19.0.1,198.19.1.1,198.19.1.2'"
-    ));
+    browser.until(&format!("{NAMES}.join() === '198.19.0.1,198.19.1.1,198.19.1.2'"));
     browser.open(&format!("{front}targets/db/198.19.0.1"));
     browser.until(r"/spent in the host\s+[\d.]+ ms of that/.test(document.body.innerText)");
     daemon.reload(&config("198.19.1.0/26"));
@@ -164,10 +157,8 @@ fn report_has_the_delay_and_loss_of_sites_and_their_incidents() {
     require_root!("nft", "chromium", "chromedriver");
     let net = Net::new();
     let fleet = Racks::start(&net, 6, 16);
-    let (files, reroute) = record_past(&[
-        ("site=ams".into(), [86, 127], 0.0),
-        ("site=lon".into(), [10; 2], 0.03),
-    ]);
+    let (files, reroute) =
+        record_past(&[("site=ams".into(), [86, 127], 0.0), ("site=lon".into(), [10; 2], 0.03)]);
     let config = fleet.configure(files.path())
         + "defaults: {interval: 1s, timeout: 800ms, late_after: 800ms, witnesses: off}";
     let daemon = Daemon::run_in(files, &net.monitor, &config);
@@ -175,27 +166,15 @@ fn report_has_the_delay_and_loss_of_sites_and_their_incidents() {
     let [since, until] = [reroute - 3_600, reroute + 1_200].map(|time| clock(time + KOLKATA));
     let command = format!("report --since {since} --until {until} --time-zone +05:30");
     let text = printed(&net.monitor, &command);
-    for (site, expected) in [
-        ("site=ams", [86.0, 127.0, 0.0]),
-        ("site=lon", [10.0, 10.0, 3.0]),
-    ] {
-        let line = text
-            .lines()
-            .find(|line| line.starts_with(site))
-            .expect(&text);
+    for (site, expected) in [("site=ams", [86.0, 127.0, 0.0]), ("site=lon", [10.0, 10.0, 3.0])] {
+        let line = text.lines().find(|line| line.starts_with(site)).expect(&text);
         assert!(line.ends_with("1h 20m"), "{text}");
         for (cell, expected) in line.split_whitespace().skip(1).zip(expected) {
-            assert!(
-                (cell.parse::<f64>().unwrap() - expected).abs() <= 0.01 * expected,
-                "{text}"
-            );
+            assert!((cell.parse::<f64>().unwrap() - expected).abs() <= 0.01 * expected, "{text}");
         }
     }
     let csv = printed(&net.monitor, "report --by site --csv");
-    assert!(
-        csv.contains(",zone,cause,rtt_median_seconds,") && csv.contains(",ams,,0.08"),
-        "{csv}"
-    );
+    assert!(csv.contains(",zone,cause,rtt_median_seconds,") && csv.contains(",ams,,0.08"), "{csv}");
 
     fleet.lose(&format!("ip daddr {}", rack(1)), 30);
     let open = until_open(&daemon, &["loss rack=r01"]);
@@ -213,10 +192,7 @@ fn report_has_the_delay_and_loss_of_sites_and_their_incidents() {
         for text in [text, &began, "Times are in Asia/Tokyo"] {
             browser.until(&format!("document.body.innerText.includes('{text}')"));
         }
-        assert_eq!(
-            browser.run("return document.body.innerText.includes('UTC')"),
-            false
-        );
+        assert_eq!(browser.run("return document.body.innerText.includes('UTC')"), false);
     }
     assert_quiet(&browser);
 }
@@ -237,10 +213,7 @@ fn hosts_without_a_site_are_in_the_row_of_their_group() {
     let daemon = Daemon::run_in(files, &net.monitor, config);
     until_outlined(&daemon, 3);
     for (selection, expected) in [
-        (
-            "",
-            &["group=net", "site=cloud (HTTP or TLS)", "site=office"][..],
-        ),
+        ("", &["group=net", "site=cloud (HTTP or TLS)", "site=office"][..]),
         (" --label site=office", &["site=office"]),
         (" --label site=", &["group=net"]),
     ] {
@@ -253,10 +226,7 @@ fn hosts_without_a_site_are_in_the_row_of_their_group() {
     }
     let browser = Browser::start(&net.monitor);
     for (path, text) in [
-        (
-            "",
-            "by site.*cloud.*HTTP or TLS.*group net.*loss.*16 %.*office",
-        ),
+        ("", "by site.*cloud.*HTTP or TLS.*group net.*loss.*16 %.*office"),
         ("?label=site%3Dcloud", "of site=cloud .HTTP or TLS"),
         ("report", "site=cloud .HTTP or TLS"),
     ] {

@@ -83,12 +83,7 @@ impl Screen {
         unsafe { shell.pre_exec(restore_hangup) };
         let process = Process::start(&net.monitor, &mut shell);
         let keys = File::options().write(true).open(keys).unwrap();
-        Self {
-            process,
-            keys,
-            folder,
-            size,
-        }
+        Self { process, keys, folder, size }
     }
 
     pub fn file(&self, name: &str) -> String {
@@ -187,10 +182,7 @@ fn dying_host_appears_in_the_terminal() {
     drop(dying);
     for screen in screens {
         screen.until_shown(&["1 up  1 dead", "timed by", DYING, "no reply", "q quit"]);
-        assert!(
-            !screen.file("output").contains("\u{1b}[38;"),
-            "NO_COLOR is set"
-        );
+        assert!(!screen.file("output").contains("\u{1b}[38;"), "NO_COLOR is set");
         screen.quit();
     }
 }
@@ -217,12 +209,7 @@ fn slow_host_leads_the_lists_that_are_sorted_by_rtt() {
     let daemon = Daemon::run(&net.monitor, &fleet(&[DYING, HOST, SLOW]));
     daemon.until_state(DYING, State::Dead);
     let targets = |arguments: &str| {
-        let run = || {
-            heartprobe()
-                .arg("targets")
-                .args(arguments.split(' '))
-                .output()
-        };
+        let run = || heartprobe().arg("targets").args(arguments.split(' ')).output();
         String::from_utf8(net.monitor.enter(run).unwrap().stdout).unwrap()
     };
     let is_sorted = |text: &String| {
@@ -232,22 +219,12 @@ fn slow_host_leads_the_lists_that_are_sorted_by_rtt() {
     };
     let list =
         poll(SLACK, || Some(targets("--sort rtt")).filter(is_sorted)).expect("a sorted list");
-    let rtt = list
-        .lines()
-        .nth(1)
-        .unwrap()
-        .split_whitespace()
-        .nth_back(2)
-        .unwrap();
+    let rtt = list.lines().nth(1).unwrap().split_whitespace().nth_back(2).unwrap();
     assert!(rtt.parse::<f64>().unwrap() >= 30.0, "{list}");
     for order in ["jitter", "loss"] {
         let is_last = |list: &String| list.lines().nth(3).is_some_and(|last| last.contains(DYING));
         let list = || targets(&format!("--sort {order}"));
-        assert!(
-            poll(SLACK, || Some(list()).filter(is_last)).is_some(),
-            "{}",
-            list()
-        );
+        assert!(poll(SLACK, || Some(list()).filter(is_last)).is_some(), "{}", list());
     }
     assert!(targets("--csv").contains(",maintenance,rtt_seconds,jitter_seconds,loss"));
 
@@ -255,10 +232,6 @@ fn slow_host_leads_the_lists_that_are_sorted_by_rtt() {
     screen.until_shown(&["all hosts, worst first", "median", "▁"]);
     screen.press("sss");
     screen.until_shown(&["slowest first"]);
-    assert!(
-        poll(SLACK, || Some(screen.text()).filter(is_sorted)).is_some(),
-        "{}",
-        screen.text()
-    );
+    assert!(poll(SLACK, || Some(screen.text()).filter(is_sorted)).is_some(), "{}", screen.text());
     screen.quit();
 }

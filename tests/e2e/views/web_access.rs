@@ -75,27 +75,19 @@ fn prometheus_and_people_need_their_password() {
         let login = format!("basic_auth: {{username: {user}, password: sesame}}\n{tls}\n");
         let mut command = heartprobe();
         command.args(arguments).args(["--url", URL]);
-        command
-            .arg("--http.config.file")
-            .arg(write("client.yml", &login));
+        command.arg("--http.config.file").arg(write("client.yml", &login));
         net.monitor.enter(|| command.output()).unwrap()
     };
-    let seen = poll(after(1), || {
-        ask("ann", &["targets"]).status.success().then_some(())
-    });
+    let seen = poll(after(1), || ask("ann", &["targets"]).status.success().then_some(()));
     assert!(seen.is_some(), "{}", monitor.stderr());
     let stranger = ask("eve", &["targets"]);
     let said = String::from_utf8_lossy(&stranger.stderr);
     assert_eq!(stranger.status.code(), Some(2), "{said}");
-    assert!(
-        said.contains("a valid user name and password are required"),
-        "{said}"
-    );
+    assert!(said.contains("a valid user name and password are required"), "{said}");
 
-    for (url, advice) in [
-        (URL, "--http.config.file"),
-        ("http://127.0.0.1:9863", "begin --url with https://"),
-    ] {
+    for (url, advice) in
+        [(URL, "--http.config.file"), ("http://127.0.0.1:9863", "begin --url with https://")]
+    {
         for question in [&["status"][..], &["ask", HOST]] {
             let mut command = heartprobe();
             command.args(question).args(["--url", url]);
@@ -105,15 +97,7 @@ fn prometheus_and_people_need_their_password() {
         }
     }
 
-    let begin = [
-        "maintenance",
-        "add",
-        HOST,
-        "--for",
-        "1h",
-        "--reason",
-        "test",
-    ];
+    let begin = ["maintenance", "add", HOST, "--for", "1h", "--reason", "test"];
     let refused = ask("prometheus", &begin);
     let said = String::from_utf8_lossy(&refused.stderr);
     assert_eq!(refused.status.code(), Some(2), "{said}");
@@ -128,15 +112,10 @@ fn proxy(mut client: TcpStream) -> io::Result<u64> {
     let length = client.read(&mut request)?;
     let request = String::from_utf8_lossy(&request[..length]);
     let path = request.split(' ').nth(1).unwrap_or_default();
-    let path = path
-        .strip_prefix("/heartprobe")
-        .ok_or(io::ErrorKind::NotFound)?;
+    let path = path.strip_prefix("/heartprobe").ok_or(io::ErrorKind::NotFound)?;
     let path = path.trim_start_matches('/');
     let mut monitor = TcpStream::connect("127.0.0.1:9862")?;
-    write!(
-        monitor,
-        "GET /{path} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n"
-    )?;
+    write!(monitor, "GET /{path} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n")?;
     io::copy(&mut monitor, &mut client)
 }
 

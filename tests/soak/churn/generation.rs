@@ -29,9 +29,7 @@ pub struct Generation(pub usize);
 impl Generation {
     /// Returns the generations whose names occur in a text.
     pub fn named_in(text: &str) -> impl Iterator<Item = Self> {
-        let kinds = [
-            "group-", "lasting-", "host-", "rack-", "service-", "job-", "rule-",
-        ];
+        let kinds = ["group-", "lasting-", "host-", "rack-", "service-", "job-", "rule-"];
         let rests = kinds.into_iter().flat_map(|kind| text.split(kind).skip(1));
         rests.filter_map(|rest| {
             let number = rest.split(|char: char| !char.is_ascii_digit()).next()?;
@@ -92,16 +90,10 @@ impl Generation {
     pub fn beats(self, hosts: &Hosts, seq: u32) -> impl Iterator<Item = Message> {
         let living = (0..HOSTS).filter(move |&host| hosts.is_alive(self.slot(host)));
         living.map(move |host| {
-            let service = if host < HOSTS / 2 {
-                identity(&self.service())
-            } else {
-                identity("agent")
-            };
+            let service =
+                if host < HOSTS / 2 { identity(&self.service()) } else { identity("agent") };
             let host = identity(&self.host_name(host));
-            Message {
-                boot: host as u32 | 1,
-                ..Message::beat(host, service, seq, 1, monotonic())
-            }
+            Message { boot: host as u32 | 1, ..Message::beat(host, service, seq, 1, monotonic()) }
         })
     }
 }

@@ -53,10 +53,7 @@ const BOUNDS: [Bound; 6] = [
     // A busy machine has longer rounds, with more saves in each and fewer in a second.
     Bound::new(
         "the writes",
-        &[
-            |usage| usage.written_per_round,
-            |usage| usage.written_per_time,
-        ],
+        &[|usage| usage.written_per_round, |usage| usage.written_per_time],
         400e3,
         5e3,
     ),
@@ -69,12 +66,7 @@ impl Bound {
         once: f64,
         per_round: f64,
     ) -> Self {
-        Self {
-            name,
-            measures,
-            once,
-            per_round,
-        }
+        Self { name, measures, once, per_round }
     }
 }
 
@@ -88,9 +80,7 @@ impl Usage {
         let (descriptors, threads) = (memory::descriptors(daemon.id()), daemon.threads().len());
         let sizes = file_sizes(folder);
         let io = fs::read_to_string(format!("/proc/{}/io", daemon.id())).unwrap_or_default();
-        let written = io
-            .lines()
-            .find_map(|line| line.strip_prefix("write_bytes: "));
+        let written = io.lines().find_map(|line| line.strip_prefix("write_bytes: "));
         let metrics = daemon.metrics();
         let series = metrics.lines().filter(|line| !line.starts_with('#'));
         Self {
@@ -181,18 +171,12 @@ fn leak_of_one_file_a_round_is_growth_and_a_single_peak_is_not() {
     let growth = |files: fn(u32) -> u32| {
         let mut history = UsageHistory::default();
         for round in (5..=60).step_by(5) {
-            let usage = Usage {
-                round: round.into(),
-                files: files(round).into(),
-                ..Usage::default()
-            };
+            let usage =
+                Usage { round: round.into(), files: files(round).into(), ..Usage::default() };
             history.add(usage, MIN_ROUND * round);
         }
         history.growth()
     };
-    assert_eq!(
-        growth(|round| 100 + round),
-        ["the files rose by 20, and 10 is allowed"]
-    );
+    assert_eq!(growth(|round| 100 + round), ["the files rose by 20, and 10 is allowed"]);
     assert!(growth(|round| if round == 60 { 900 } else { 100 }).is_empty());
 }

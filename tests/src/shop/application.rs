@@ -48,22 +48,15 @@ impl Application {
     pub fn start(namespace: &Namespace, work: Duration) -> Self {
         let mode = Arc::new(Mutex::new(Mode::Serving));
         let worker = namespace.enter(|| {
-            let mut server = Server {
-                work,
-                listener: None,
-                queue: VecDeque::new(),
-                stuck: Vec::new(),
-            };
+            let mut server =
+                Server { work, listener: None, queue: VecDeque::new(), stuck: Vec::new() };
             let mode = mode.clone();
             Worker::repeat(move || {
                 let mode = *locked(&mode);
                 server.turn(mode);
             })
         });
-        Self {
-            mode,
-            _worker: worker,
-        }
+        Self { mode, _worker: worker }
     }
 
     pub fn set(&self, mode: Mode) {

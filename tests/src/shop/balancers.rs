@@ -47,11 +47,9 @@ impl Balancer {
     /// Starts it. The worker owns the process, and stands in for the path unit that reloads nginx.
     pub(super) fn start(self, namespace: &Namespace, files: &Files, plan: &ShopPlan) -> Worker {
         let (program, options, config) = match self {
-            Self::Nginx | Self::NginxAlone => (
-                "nginx",
-                &["-e", "stderr", "-p", ".", "-c"][..],
-                self.nginx(plan),
-            ),
+            Self::Nginx | Self::NginxAlone => {
+                ("nginx", &["-e", "stderr", "-p", ".", "-c"][..], self.nginx(plan))
+            }
             _ => ("haproxy", &["-db", "-f"][..], self.haproxy(plan)),
         };
         let file = files.write(&format!("{self:?}.conf"), &config);
@@ -104,10 +102,7 @@ frontend front
         if self == Self::NginxAlone {
             let server = |host: &&str| format!("server {}:{WEB_PORT};", address(host));
             let servers: Vec<_> = plan.hosts().iter().map(server).collect();
-            http = http.replace(
-                "include ",
-                &format!("upstream web {{{}}} # ", servers.concat()),
-            );
+            http = http.replace("include ", &format!("upstream web {{{}}} # ", servers.concat()));
         }
         let folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
         http.extend(folders.map(|kind| format!("{kind}_temp_path {kind};\n")));
@@ -131,10 +126,7 @@ fn with_zero_in(socket: &Path, columns: &[&str]) -> io::Result<BTreeSet<String>>
     let mut stream = UnixStream::connect(socket)?;
     stream.write_all(b"show stat -1 4 -1\n")?;
     let table = io::read_to_string(stream)?;
-    let mut rows = table
-        .trim()
-        .lines()
-        .map(|row| row.split(',').collect::<Vec<_>>());
+    let mut rows = table.trim().lines().map(|row| row.split(',').collect::<Vec<_>>());
     let head = rows.next().unwrap_or_default();
     let has_zero = |row: &Vec<&str>| {
         let mut cells = head.iter().zip(row);

@@ -45,26 +45,10 @@ impl ShopEvent {
     pub const UNDER_LOAD: [(Self, &str, u32); 9] = [
         (Self::GroupWindow, "a window for the whole group", 60),
         (Self::StoppedAgents, "all agents stop for a minute", 60),
-        (
-            Self::WrongKey,
-            "the monitor has a wrong key for a minute",
-            60,
-        ),
-        (
-            Self::DeafMonitor,
-            "the monitor hears no host for a minute",
-            60,
-        ),
-        (
-            Self::FailureAfterMonitorRestart,
-            "the monitor restarts, and a host answers 500",
-            30,
-        ),
-        (
-            Self::SharedBlips,
-            "a shared check fails three times for 2 s",
-            60,
-        ),
+        (Self::WrongKey, "the monitor has a wrong key for a minute", 60),
+        (Self::DeafMonitor, "the monitor hears no host for a minute", 60),
+        (Self::FailureAfterMonitorRestart, "the monitor restarts, and a host answers 500", 30),
+        (Self::SharedBlips, "a shared check fails three times for 2 s", 60),
         (Self::Blips, "one host's check does", 60),
         (Self::Deadlock, "an application deadlocks", 60),
         (Self::Deadlock, "the same without spare capacity", 85),
@@ -79,23 +63,11 @@ impl ShopEvent {
         (Self::Shutdown, "a host shuts down cleanly"),
         (Self::Deploy, "a rolling deploy"),
         (Self::SlowStart, "a start takes 45 s, with `on_failure`"),
-        (
-            Self::CrashWithoutMonitor,
-            "a crash while the monitor is away",
-        ),
-        (
-            Self::DeadlockWithoutMonitor,
-            "a deadlock while the monitor is away",
-        ),
+        (Self::CrashWithoutMonitor, "a crash while the monitor is away"),
+        (Self::DeadlockWithoutMonitor, "a deadlock while the monitor is away"),
         (Self::SharedFailure, "a shared check fails on all hosts"),
-        (
-            Self::FailureBesideWindow,
-            "of two hosts, one is in a window, and the other answers 500",
-        ),
-        (
-            Self::DeadSwitchBesideFlapping,
-            "three hosts flap, and the others' switch dies",
-        ),
+        (Self::FailureBesideWindow, "of two hosts, one is in a window, and the other answers 500"),
+        (Self::DeadSwitchBesideFlapping, "three hosts flap, and the others' switch dies"),
         (
             Self::PowerLossInSharedFailure,
             "a shared check fails, and three hosts in service lose power",
@@ -118,10 +90,7 @@ impl ShopEvent {
 
     /// Causes the event. Its effects outlast the call.
     pub fn play(self, shop: &mut Shop) {
-        if matches!(
-            self,
-            Self::CrashWithoutMonitor | Self::DeadlockWithoutMonitor
-        ) {
+        if matches!(self, Self::CrashWithoutMonitor | Self::DeadlockWithoutMonitor) {
             shop.monitor = None;
         }
         let host = &mut shop.hosts[1];

@@ -77,18 +77,13 @@ curl -sS --noproxy '*' --connect-timeout 5 --data-binary "$script" $host:{MANAGE
     /// Replaces the system's folders in a text by this one.
     pub fn relocate(&self, text: &str) -> String {
         let folder = self.0.path().to_string_lossy();
-        text.replace("/usr/local/bin", &folder)
-            .replace("/var/lib/heartprobe", &folder)
+        text.replace("/usr/local/bin", &folder).replace("/var/lib/heartprobe", &folder)
     }
 
     /// Returns a command that finds the stand-ins, and the hosts by their names.
     pub fn command(&self, program: &str) -> Command {
         let (mut command, folder) = (Command::new(program), self.0.path());
-        let path = format!(
-            "{}:{}",
-            folder.display(),
-            env::var("PATH").unwrap_or_default()
-        );
+        let path = format!("{}:{}", folder.display(), env::var("PATH").unwrap_or_default());
         command
             .env("PATH", path)
             .env("CURL_HOME", folder)

@@ -95,8 +95,7 @@ impl WebHost {
 
     /// Closes the application's port for this time.
     pub fn crash(&self, start_time: Duration) {
-        self.application
-            .set(Mode::Starting(Instant::now() + start_time));
+        self.application.set(Mode::Starting(Instant::now() + start_time));
     }
 
     /// Makes the host silent.
@@ -108,15 +107,13 @@ impl WebHost {
     /// Drops the packets to the monitor, or lets them pass again.
     pub fn block_monitor(&self, is_blocked: bool) {
         let change = if is_blocked { "add" } else { "del" };
-        self.namespace
-            .ip(&format!("route {change} blackhole {MONITOR}"));
+        self.namespace.ip(&format!("route {change} blackhole {MONITOR}"));
     }
 
     /// Starts the agent at once, and the application after this time.
     pub fn boot(&mut self, start_time: Duration) {
         self.crash(start_time);
-        self.lan
-            .ip(&format!("link set {} master {SWITCH}", self.name));
+        self.lan.ip(&format!("link set {} master {SWITCH}", self.name));
         self.start_agent("");
     }
 
@@ -125,12 +122,7 @@ impl WebHost {
         let line = self.files.relocate(&guide::block("services", " guard "));
         let command = line.splitn(6, ' ').last().unwrap_or_default();
         let command = command.replace(" guard ", &format!(" guard --socket {}.sock ", self.name));
-        let output = self
-            .files
-            .command("sh")
-            .args(["-c", &command])
-            .output()
-            .expect("sh runs");
+        let output = self.files.command("sh").args(["-c", &command]).output().expect("sh runs");
         assert!(matches!(output.status.code(), Some(0 | 75)), "{output:?}");
         !output.stdout.is_empty()
     }

@@ -37,10 +37,7 @@ impl Load {
             due += Duration::from_secs(1) / rate;
             thread::sleep(due.saturating_duration_since(Instant::now()));
         };
-        Self {
-            worker: namespace.enter(|| Worker::repeat(turn)),
-            results,
-        }
+        Self { worker: namespace.enter(|| Worker::repeat(turn)), results }
     }
 
     /// Stops, and waits for the open requests.

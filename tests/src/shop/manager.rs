@@ -37,11 +37,8 @@ struct Host {
 
 impl Manager {
     pub fn start(namespace: &Namespace, application: &Application, files: &Arc<Files>) -> Self {
-        let host = Host {
-            mode: application.mode.clone(),
-            restarts: Arc::default(),
-            files: files.clone(),
-        };
+        let host =
+            Host { mode: application.mode.clone(), restarts: Arc::default(), files: files.clone() };
         let restarts = host.restarts.clone();
         // The scripts run in the namespace in which their thread was born.
         let worker = namespace.enter(|| {
@@ -53,10 +50,7 @@ impl Manager {
                 }
             })
         });
-        Self {
-            restarts,
-            _worker: worker,
-        }
+        Self { restarts, _worker: worker }
     }
 
     /// Returns who has restarted the application.
@@ -78,9 +72,7 @@ impl Host {
             }
             *locked(&self.mode) = Mode::Starting(Instant::now() + START_TIME);
         } else if let Some(who) = path.strip_prefix("/run/") {
-            let length = head
-                .lines()
-                .find_map(|line| line.strip_prefix("Content-Length: "));
+            let length = head.lines().find_map(|line| line.strip_prefix("Content-Length: "));
             let length = length.and_then(|length| length.parse().ok());
             let script = io::read_to_string(reader.take(length.unwrap_or(0)))?;
             let mut shell = self.files.command("sh");
@@ -95,12 +87,6 @@ impl Host {
 /// Returns how long systemd waits for an application that ignores SIGTERM.
 fn stop_timeout() -> Duration {
     let unit = guide::block("services", "[Service]");
-    let seconds = unit
-        .lines()
-        .find_map(|line| line.strip_prefix("TimeoutStopSec="));
-    Duration::from_secs(
-        seconds
-            .and_then(|seconds| seconds.parse().ok())
-            .unwrap_or(90),
-    )
+    let seconds = unit.lines().find_map(|line| line.strip_prefix("TimeoutStopSec="));
+    Duration::from_secs(seconds.and_then(|seconds| seconds.parse().ok()).unwrap_or(90))
 }

@@ -46,9 +46,7 @@ impl ShopPlan {
     pub(super) fn without_other_hosts(&self, text: &str) -> String {
         let others = &HOSTS[self.hosts().len()..];
         let lines = text.split_inclusive('\n');
-        lines
-            .filter(|line| !others.iter().any(|host| line.contains(host)))
-            .collect()
+        lines.filter(|line| !others.iter().any(|host| line.contains(host))).collect()
     }
 
     /// Returns the monitor's configuration, which ends with its rules.
@@ -65,9 +63,7 @@ impl ShopPlan {
             let switch = format!("{{name: switch-b, address: {RACK_SWITCH}}}");
             let switches =
                 format!("  - {{name: switches, probe: icmp, targets: [{switch}]}}\nactions:");
-            config = config
-                .replace("    targets:", parents)
-                .replace("actions:", &switches);
+            config = config.replace("    targets:", parents).replace("actions:", &switches);
         }
         config
     }

@@ -25,11 +25,9 @@ pub fn compare(root: &Path, built: &Path, other: &Path, arguments: &[String]) ->
     let kernel = DebianKernel::get(root, KERNEL, Flavour::Cloud)?;
     let mut machine = Machine::new(&kernel, &kernels::MODULES, &built.join("heartprobe"))?;
     let fping = setup::installed("fping").context("there is no fping: run cargo xtask setup")?;
-    for (path, program) in [
-        (BENCH, &*built.join("heartprobe-bench")),
-        (OTHER, other),
-        ("/bin/fping", &fping),
-    ] {
+    for (path, program) in
+        [(BENCH, &*built.join("heartprobe-bench")), (OTHER, other), ("/bin/fping", &fping)]
+    {
         machine.initramfs.program(Path::new(path), program)?;
     }
     let arguments = arguments.join(" ");

@@ -22,10 +22,7 @@ pub fn by_name(matcher: &str) -> Panel {
     let (up, all) = (series(r#"state="up""#), series(r#"state!="""#));
     let now = |series: &str| {
         let per_group = format!("sum without (state) ({series})");
-        format!(
-            "sum by (service) ({})",
-            per_cluster("group, service", &per_group)
-        )
+        format!("sum by (service) ({})", per_cluster("group, service", &per_group))
     };
     let over_time = |series: &str| format!("sum by (service) (sum_over_time({series}[$__range]))");
     table(
@@ -48,10 +45,7 @@ fn services() -> [Panel; 3] {
             "Services that are not up",
             "The highest number of services in each state except up.",
         )
-        .query(
-            "{{state}}",
-            &total_by_state(&peak(r#"heartprobe_services{state!="up"}"#)),
-        ),
+        .query("{{state}}", &total_by_state(&peak(r#"heartprobe_services{state!="up"}"#))),
         table(
             "Dead services",
             "At most a hundred, with the time since their last beat. Click one to see its host.",
@@ -71,25 +65,13 @@ fn beats() -> [Panel; 2] {
     let rate = |metric| format!("sum(rate(heartprobe_{metric}_total[$__rate_interval]))");
     let lost = rate("service_beats_lost");
     [
-        lines(
-            "Beats",
-            "Everything received at the port for beats, by fate.",
-        )
-        .unit("cps")
-        .query(
-            "{{fate}}",
-            "sum by (fate) (rate(heartprobe_beats_total[$__rate_interval]))",
-        )
-        .query("acks sent", &rate("acks")),
-        lines(
-            "Beats lost",
-            "Share of beats that were sent but not received.",
-        )
-        .unit("percentunit")
-        .query(
-            "lost",
-            &format!("{lost} / ({lost} + {})", rate("service_beats")),
-        ),
+        lines("Beats", "Everything received at the port for beats, by fate.")
+            .unit("cps")
+            .query("{{fate}}", "sum by (fate) (rate(heartprobe_beats_total[$__rate_interval]))")
+            .query("acks sent", &rate("acks")),
+        lines("Beats lost", "Share of beats that were sent but not received.")
+            .unit("percentunit")
+            .query("lost", &format!("{lost} / ({lost} + {})", rate("service_beats"))),
     ]
 }
 
@@ -99,10 +81,7 @@ fn worst() -> [Panel; 3] {
         ranking(title, description)
             .unit("percentunit")
             .leads_to("target", &["group", "target"])
-            .newest(
-                "{{target}}",
-                &format!("topk(10, max by (group, target) ({load}))"),
-            )
+            .newest("{{target}}", &format!("topk(10, max by (group, target) ({load}))"))
     };
     [
         ranking("Restarts", "How often services restarted within an hour.")

@@ -24,22 +24,16 @@ pub fn dashboard() -> Value {
         "Heartprobe: all clusters",
         "Every cluster that writes to the archive.",
     );
-    let mut json = dashboard
-        .row("Now", present())
-        .row("Availability, in days of UTC", past())
-        .json();
+    let mut json =
+        dashboard.row("Now", present()).row("Availability, in days of UTC", past()).json();
     let variable = |name: &str, label: &str, query: &str, has_all: bool| {
         json!({
             "name": name, "label": label, "type": "query", "datasource": datasource(), "query": query,
             "refresh": 2, "sort": 1, "multi": has_all, "includeAll": has_all,
         })
     };
-    let mut cluster = variable(
-        "cluster",
-        "Cluster",
-        "SELECT cluster FROM heartprobe.clusters",
-        true,
-    );
+    let mut cluster =
+        variable("cluster", "Cluster", "SELECT cluster FROM heartprobe.clusters", true);
     cluster["current"] = json!({"text": ["All"], "value": ["$__all"]});
     let labels = "SELECT DISTINCT label FROM heartprobe.daily_availability WHERE label <> '' AND day >= current_date - 1";
     json["templating"]["list"] = json!([
@@ -63,11 +57,7 @@ fn present() -> [Panel; 5] {
             &of_clusters("sum(up + critical + down + unknown + maintenance) AS hosts"),
         ),
         sql(
-            alarm(
-                "Down",
-                "Hosts that are dead, zombies or behind a dead parent.",
-            )
-            .size(8, 4),
+            alarm("Down", "Hosts that are dead, zombies or behind a dead parent.").size(8, 4),
             &of_clusters("sum(down) AS down"),
         ),
         sql(
@@ -82,12 +72,9 @@ fn present() -> [Panel; 5] {
                 + " ORDER BY cluster"),
         ),
         sql(
-            table(
-                "Open incidents",
-                "The newest 500. Click one to see its page.",
-            )
-            .size(24, 8)
-            .default("links", link("Show this incident")),
+            table("Open incidents", "The newest 500. Click one to see its page.")
+                .size(24, 8)
+                .default("links", link("Show this incident")),
             &format!(
                 "SELECT cluster, severity, started, summary, url FROM heartprobe.incidents \
                  WHERE ended IS NULL AND {CHOSEN} ORDER BY started DESC LIMIT 500"
@@ -99,12 +86,9 @@ fn present() -> [Panel; 5] {
 fn past() -> [Panel; 3] {
     let days = format!("FROM heartprobe.daily_availability WHERE {DAYS} AND {CHOSEN}");
     let mut daily = sql(
-        lines(
-            "Daily availability",
-            "The fraction of the known time in which hosts were up.",
-        )
-        .unit("percentunit")
-        .default("decimals", 3),
+        lines("Daily availability", "The fraction of the known time in which hosts were up.")
+            .unit("percentunit")
+            .default("decimals", 3),
         &format!(
             "SELECT day::timestamp AT TIME ZONE 'UTC' AS time, cluster AS metric, {AVAILABILITY} AS value \
              {days} AND label = '' GROUP BY 1, 2 ORDER BY 1"
@@ -124,11 +108,8 @@ fn past() -> [Panel; 3] {
             ),
         ),
         sql(
-            table(
-                "Latest outages",
-                "The last 500 outages of hosts that ended in this period.",
-            )
-            .size(24, 10),
+            table("Latest outages", "The last 500 outages of hosts that ended in this period.")
+                .size(24, 10),
             &format!(
                 "SELECT latest.* FROM heartprobe.clusters chosen, LATERAL (\
                  SELECT cluster, group_name, target, started, ended, planned, cause FROM heartprobe.outages \

@@ -18,10 +18,7 @@ pub struct Hosts {
 impl Hosts {
     /// Selects hosts during each step of a graph.
     pub const fn per_step(matchers: &'static str) -> Self {
-        Self {
-            matchers,
-            window: "[$__interval]",
-        }
+        Self { matchers, window: "[$__interval]" }
     }
 
     /// Returns the same hosts during another window.
@@ -30,10 +27,7 @@ impl Hosts {
     }
 
     fn samples(self, metric: &str) -> String {
-        format!(
-            "heartprobe_target_{metric}{{{}}}{}",
-            self.matchers, self.window
-        )
+        format!("heartprobe_target_{metric}{{{}}}{}", self.matchers, self.window)
     }
 
     /// Leaves out hosts that were silent throughout, or dead or unknown when the window began. Their
@@ -98,11 +92,7 @@ impl Hosts {
 
     /// Returns the growth of one counter as a fraction of another's.
     pub fn fraction(self, part: &str, whole: &str) -> String {
-        format!(
-            "(rate({}) / (rate({}) > 0))",
-            self.samples(part),
-            self.samples(whole)
-        )
+        format!("(rate({}) / (rate({}) > 0))", self.samples(part), self.samples(whole))
     }
 }
 

@@ -26,19 +26,10 @@ fn now() -> [Panel; 6] {
             .unit("percentunit")
             .thresholds("red", &[(0.95, "orange"), (0.99, "green")])
             .query("", &format!("{} / {}", count("up|overloaded"), count(".+"))),
-        alarm(
-            "Dead",
-            "Hosts that do not answer, also those behind a dead parent.",
-        )
-        .query(
-            "",
-            &total(r#"heartprobe_targets{state="dead"} or heartprobe_cut_off_targets"#),
-        ),
-        alarm(
-            "Zombies",
-            "Hosts that answer while a service of theirs is dead.",
-        )
-        .query("", &count("zombie")),
+        alarm("Dead", "Hosts that do not answer, also those behind a dead parent.")
+            .query("", &total(r#"heartprobe_targets{state="dead"} or heartprobe_cut_off_targets"#)),
+        alarm("Zombies", "Hosts that answer while a service of theirs is dead.")
+            .query("", &count("zombie")),
         alarm(
             "Critical, overloaded",
             "Hosts that miss pings, answer late or report too much load.",
@@ -94,13 +85,8 @@ fn hosts() -> [Panel; 4] {
 /// selector matches if there is no filter, or if it is on a label that Prometheus adds.
 fn worst_scopes(figure: fn(&str, &str) -> String) -> String {
     let selected = |window| {
-        let matchers = [
-            r#"scope=~"(.*,)?$label=($value)""#,
-            r#"scope!~".*,.*", $label=~"$value""#,
-        ];
-        matchers
-            .map(|matchers| figure(matchers, window))
-            .join(" or ")
+        let matchers = [r#"scope=~"(.*,)?$label=($value)""#, r#"scope!~".*,.*", $label=~"$value""#];
+        matchers.map(|matchers| figure(matchers, window)).join(" or ")
     };
     worst("scope", &selected("[$__interval]"), &selected(WHOLE_RANGE))
 }
@@ -118,14 +104,10 @@ fn network() -> [Panel; 3] {
         format!("avg_over_time(heartprobe_scope_loss_ratio{{{matchers}}}{window})")
     });
     [
-        graph(
-            "Delay by site and group",
-            &format!("The median round-trip time. {SHOWN}"),
-            "s",
-        )
-        .of_history()
-        .leads_to("zone", &["scope"])
-        .query("{{scope}} ({{instance}})", &delay),
+        graph("Delay by site and group", &format!("The median round-trip time. {SHOWN}"), "s")
+            .of_history()
+            .leads_to("zone", &["scope"])
+            .query("{{scope}} ({{instance}})", &delay),
         graph(
             "Loss of live hosts by site and group",
             &format!("The fraction of pings that live hosts lost. {SHOWN}"),
@@ -157,10 +139,6 @@ fn jobs() -> [Panel; 2] {
             "Jobs with a fault",
             "The jobs that have failed, did not start or run too long, and on how many hosts.",
         )
-        .column(
-            "Hosts",
-            COUNT,
-            &format!("sum by (job_name, state) ({faulty} > 0)"),
-        ),
+        .column("Hosts", COUNT, &format!("sum by (job_name, state) ({faulty} > 0)")),
     ]
 }

@@ -14,22 +14,8 @@ pub fn dashboard() -> Dashboard {
     let about =
         "Hosts in the rows ping hosts in the columns. The monitor's page has racks and hosts.";
     let now = [
-        matrix(
-            "Loss between sites",
-            about,
-            LOSS,
-            "orange",
-            [0.005, 0.1, 0.7],
-        )
-        .unit("percentunit"),
-        matrix(
-            "Delay between sites",
-            about,
-            DELAY,
-            "blue",
-            [0.005, 0.025, 0.1],
-        )
-        .unit("s"),
+        matrix("Loss between sites", about, LOSS, "orange", [0.005, 0.1, 0.7]).unit("percentunit"),
+        matrix("Delay between sites", about, DELAY, "blue", [0.005, 0.025, 0.1]).unit("s"),
     ];
     let per_step = |metric| {
         format!("max by (from, to) (avg_over_time(heartprobe_mesh_{metric}[$__interval]))")
@@ -43,28 +29,19 @@ pub fn dashboard() -> Dashboard {
             .size(12, 8)
             .unit("s")
             .query("{{from}} to {{to}}", &per_step("rtt_seconds")),
-        lines(
-            "Paths in trouble",
-            "The loss of zones while they are cut off or lossy.",
-        )
-        .size(12, 8)
-        .unit("percentunit")
-        .query(
-            "{{scope}}",
-            &format!("max by (scope) {}", peak("heartprobe_mesh_path_loss_ratio")),
-        ),
-        lines(
-            "Agents",
-            "Hosts that report, have stopped, only answer, or refuse.",
-        )
-        .size(12, 8)
-        .query(
-            "{{state}}",
-            &format!(
-                "sum by (state) ({})",
-                per_cluster("state", "heartprobe_mesh_agents")
+        lines("Paths in trouble", "The loss of zones while they are cut off or lossy.")
+            .size(12, 8)
+            .unit("percentunit")
+            .query(
+                "{{scope}}",
+                &format!("max by (scope) {}", peak("heartprobe_mesh_path_loss_ratio")),
             ),
-        ),
+        lines("Agents", "Hosts that report, have stopped, only answer, or refuse.")
+            .size(12, 8)
+            .query(
+                "{{state}}",
+                &format!("sum by (state) ({})", per_cluster("state", "heartprobe_mesh_agents")),
+            ),
     ];
     Dashboard::new(
         "mesh",

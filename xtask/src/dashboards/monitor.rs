@@ -32,40 +32,20 @@ fn now() -> [Panel; 6] {
         )
         .thresholds("green", &[(1.1, "red")])
         .query("", "max(heartprobe_ping_interval_ratio)"),
-        stat(
-            "Configuration read",
-            "When a configuration was last loaded.",
-        )
-        .unit("dateTimeFromNow")
-        .query(
-            "",
-            "1000 * min(heartprobe_config_last_reload_success_timestamp_seconds)",
-        ),
-        alarm(
-            "Old configuration",
-            "Monitors whose newest configuration has an error.",
-        )
-        .query("", "sum(1 - heartprobe_config_last_reload_successful)"),
-        table(
-            "Engines",
-            "How each interface sends pings and receives pongs.",
-        )
-        .size(8, 4)
-        .column(
+        stat("Configuration read", "When a configuration was last loaded.")
+            .unit("dateTimeFromNow")
+            .query("", "1000 * min(heartprobe_config_last_reload_success_timestamp_seconds)"),
+        alarm("Old configuration", "Monitors whose newest configuration has an error.")
+            .query("", "sum(1 - heartprobe_config_last_reload_successful)"),
+        table("Engines", "How each interface sends pings and receives pongs.").size(8, 4).column(
             "Interfaces",
             COUNT,
             "count by (instance, interface, transmit, receive) (heartprobe_engine_info)",
         ),
-        timeline(
-            "Not able to judge",
-            "Why a monitor could not judge its hosts.",
-        )
-        .size(24, 6)
-        .of_troubles()
-        .query(
-            "{{reason}} ({{instance}})",
-            &peak("heartprobe_monitor_unfit"),
-        ),
+        timeline("Not able to judge", "Why a monitor could not judge its hosts.")
+            .size(24, 6)
+            .of_troubles()
+            .query("{{reason}} ({{instance}})", &peak("heartprobe_monitor_unfit")),
     ]
 }
 
@@ -81,19 +61,13 @@ fn cost() -> [Panel; 2] {
 
 fn messages() -> [Panel; 6] {
     [
-        lines(
-            "Pongs",
-            "Everything received at the ports for pings, by fate.",
-        )
-        .unit("cps")
-        .query("{{fate}} ({{instance}})", &rate("pongs_total")),
-        lines(
-            "Pings",
-            "Pings without an answer, and pings that could not be sent.",
-        )
-        .unit("cps")
-        .query("missed ({{instance}})", &rate("pings_missed_total"))
-        .query("unsent ({{instance}})", &rate("pings_unsent_total")),
+        lines("Pongs", "Everything received at the ports for pings, by fate.")
+            .unit("cps")
+            .query("{{fate}} ({{instance}})", &rate("pongs_total")),
+        lines("Pings", "Pings without an answer, and pings that could not be sent.")
+            .unit("cps")
+            .query("missed ({{instance}})", &rate("pings_missed_total"))
+            .query("unsent ({{instance}})", &rate("pings_unsent_total")),
         lines("Errors from sending", "By the name of the system's error.")
             .unit("cps")
             .query("{{errno}} ({{instance}})", &rate("send_errors_total")),
@@ -107,42 +81,33 @@ fn messages() -> [Panel; 6] {
         .unit("cps")
         .query("packets ({{instance}})", &rate("receive_overflows_total"))
         .query("log lines ({{instance}})", &rate("log_lines_lost_total")),
-        lines(
-            "Beats",
-            "Everything received at the port for beats, by fate.",
-        )
-        .unit("cps")
-        .query("{{fate}} ({{instance}})", &rate("beats_total")),
+        lines("Beats", "Everything received at the port for beats, by fate.")
+            .unit("cps")
+            .query("{{fate}} ({{instance}})", &rate("beats_total")),
     ]
 }
 
 fn cluster() -> [Panel; 4] {
     [
-        stat(
-            "Connected",
-            "Monitors that the least connected one hears, itself included.",
-        )
-        .query("", r#"min(heartprobe_cluster_members{state="live"})"#),
-        table("Leader", "The monitor that acts on behalf of all.")
-            .size(8, 4)
-            .column("Leaders", COUNT, "heartprobe_cluster_leader == 1"),
+        stat("Connected", "Monitors that the least connected one hears, itself included.")
+            .query("", r#"min(heartprobe_cluster_members{state="live"})"#),
+        table("Leader", "The monitor that acts on behalf of all.").size(8, 4).column(
+            "Leaders",
+            COUNT,
+            "heartprobe_cluster_leader == 1",
+        ),
         lines("Shares", "Hosts that each monitor probes.")
             .query("{{instance}}", "heartprobe_cluster_share_targets"),
         lines("Votes", "Opinions sent to other monitors.")
             .unit("cps")
-            .query(
-                "{{instance}}",
-                &rate(r#"cluster_votes_total{direction="sent"}"#),
-            ),
+            .query("{{instance}}", &rate(r#"cluster_votes_total{direction="sent"}"#)),
     ]
 }
 
 fn versions() -> Panel {
-    table("Versions", "The monitors and their eBPF programs.")
-        .size(24, 4)
-        .column(
-            "Monitors",
-            COUNT,
-            "count by (instance, version, ebpf) (heartprobe_build_info)",
-        )
+    table("Versions", "The monitors and their eBPF programs.").size(24, 4).column(
+        "Monitors",
+        COUNT,
+        "count by (instance, version, ebpf) (heartprobe_build_info)",
+    )
 }

@@ -36,9 +36,7 @@ pub fn stat(title: &str, description: &str) -> Panel {
     });
     // Without a value the monitor may be dead: that must not look like a healthy 0.
     let missing = json!([{"type": "special", "options": {"match": "null+nan", "result": {"text": "no data", "color": "orange", "index": 0}}}]);
-    Panel::new("stat", title, description, &options)
-        .size(4, 4)
-        .default("mappings", missing)
+    Panel::new("stat", title, description, &options).size(4, 4).default("mappings", missing)
 }
 
 /// Returns one number that should be 0.
@@ -57,10 +55,7 @@ pub fn lines(title: &str, description: &str) -> Panel {
 
 /// Lines of a figure that starts at 0. They have no fill, which would hide other lines.
 pub fn graph(title: &str, description: &str, unit: &str) -> Panel {
-    let panel = lines(title, description)
-        .unit(unit)
-        .default("min", 0)
-        .custom("fillOpacity", 0);
+    let panel = lines(title, description).unit(unit).default("min", 0).custom("fillOpacity", 0);
     if unit == "percentunit" {
         // Grafana would scale a flat 0 to 10,000 %.
         return panel.custom("axisSoftMax", 0.01);
@@ -92,9 +87,7 @@ pub fn ranking(title: &str, description: &str) -> Panel {
         "legend": {"displayMode": "list", "placement": "bottom", "showLegend": false, "calcs": []},
     });
     // Grafana's default scale runs from the smallest value to the largest, so that the smallest has no bar.
-    Panel::new("bargauge", title, description, &options)
-        .size(8, 8)
-        .default("min", 0)
+    Panel::new("bargauge", title, description, &options).size(8, 8).default("min", 0)
 }
 
 /// Returns how many fell into each bucket of a histogram, over time.
@@ -137,22 +130,13 @@ pub fn table(title: &str, description: &str) -> Panel {
 /// get a darker shade of one colour.
 pub fn matrix(title: &str, description: &str, query: &str, colour: &str, steps: [f64; 3]) -> Panel {
     let shades = ["super-light", "semi-dark", "dark"].map(|shade| format!("{shade}-{colour}"));
-    let steps: Vec<_> = steps
-        .into_iter()
-        .zip(shades.iter().map(String::as_str))
-        .collect();
+    let steps: Vec<_> = steps.into_iter().zip(shades.iter().map(String::as_str)).collect();
     let mut panel = table(title, description)
         .size(12, 10)
         .default("noValue", "-")
         .thresholds("transparent", &steps)
-        .custom(
-            "cellOptions",
-            json!({"type": "color-background", "mode": "basic"}),
-        )
-        .target(
-            query,
-            json!({"range": false, "instant": true, "format": "table"}),
-        );
+        .custom("cellOptions", json!({"type": "color-background", "mode": "basic"}))
+        .target(query, json!({"range": false, "instant": true, "format": "table"}));
     let options = json!({"rowField": "from", "columnField": "to", "valueField": "Value", "emptyValue": "null"});
     panel.json["transformations"] = json!([{"id": "groupingToMatrix", "options": options}]);
     panel
@@ -184,10 +168,7 @@ pub fn incidents(selector: &str) -> Panel {
     if let Some(overrides) = panel.json["fieldConfig"]["overrides"].as_array_mut() {
         overrides.push(by_name(
             "text",
-            &[
-                ("displayName", json!("Incident")),
-                ("custom.minWidth", json!(700)),
-            ],
+            &[("displayName", json!("Incident")), ("custom.minWidth", json!(700))],
         ));
     }
     panel.worst_first("Affected")
@@ -198,10 +179,8 @@ fn last() -> Value {
 }
 
 fn by_name(name: &str, properties: &[(&str, Value)]) -> Value {
-    let properties: Vec<_> = properties
-        .iter()
-        .map(|(id, value)| json!({"id": id, "value": value}))
-        .collect();
+    let properties: Vec<_> =
+        properties.iter().map(|(id, value)| json!({"id": id, "value": value})).collect();
     json!({"matcher": {"id": "byName", "options": name}, "properties": properties})
 }
 
@@ -241,22 +220,14 @@ impl Panel {
     /// Returns the unit of its values, by Grafana's name.
     pub fn unit(self, unit: &str) -> Self {
         let is_bounded = self.json["type"] == "bargauge" && unit == "percentunit";
-        let panel = if is_bounded {
-            self.default("max", 1)
-        } else {
-            self
-        };
+        let panel = if is_bounded { self.default("max", 1) } else { self };
         panel.default("unit", unit)
     }
 
     /// Colours values from these on: red is bad.
     pub fn thresholds(self, first: &str, others: &[(f64, &str)]) -> Self {
         let mut steps = vec![json!({"color": first, "value": null})];
-        steps.extend(
-            others
-                .iter()
-                .map(|(value, colour)| json!({"color": colour, "value": value})),
-        );
+        steps.extend(others.iter().map(|(value, colour)| json!({"color": colour, "value": value})));
         self.default("thresholds", json!({"mode": "absolute", "steps": steps}))
             .default("color", json!({"mode": "thresholds"}))
     }
@@ -281,14 +252,11 @@ impl Panel {
 
     /// Draws bars of one colour.
     pub fn bars(self, colour: &str) -> Self {
-        self.coloured(colour)
-            .custom("drawStyle", "bars")
-            .custom("fillOpacity", 80)
+        self.coloured(colour).custom("drawStyle", "bars").custom("fillOpacity", 80)
     }
 
     fn coloured(self, colour: &str) -> Self {
-        self.default("color", json!({"mode": "fixed", "fixedColor": colour}))
-            .default("min", 0)
+        self.default("color", json!({"mode": "fixed", "fixedColor": colour})).default("min", 0)
     }
 
     /// Its values are times of the history, which end at 4.29 s.
@@ -316,11 +284,7 @@ impl Panel {
     /// Makes a click on a series lead to the dashboard of its group or target, which the labels tell.
     pub fn leads_to(self, dashboard: &str, labels: &[&str]) -> Self {
         // A table has the labels in its columns, any other panel beside its values.
-        let place = if self.json["type"] == "table" {
-            "__data.fields"
-        } else {
-            "__field.labels"
-        };
+        let place = if self.json["type"] == "table" { "__data.fields" } else { "__field.labels" };
         let variables: Vec<_> = labels
             .iter()
             .map(|label| format!("var-{label}=${{{place}.{label}:percentencode}}"))
@@ -330,10 +294,7 @@ impl Panel {
              &${{job:queryparam}}&${{instance:queryparam}}&{}",
             variables.join("&")
         );
-        self.default(
-            "links",
-            json!([{"title": format!("Show this {dashboard}"), "url": url}]),
-        )
+        self.default("links", json!([{"title": format!("Show this {dashboard}"), "url": url}]))
     }
 
     /// Shows what a query gives over time, or now if the panel is one number. `legend` may name labels: `{{group}}`.
@@ -341,18 +302,12 @@ impl Panel {
         if self.json["type"] == "stat" {
             return self.newest(legend, expression);
         }
-        self.target(
-            expression,
-            json!({"legendFormat": legend, "range": true, "instant": false}),
-        )
+        self.target(expression, json!({"legendFormat": legend, "range": true, "instant": false}))
     }
 
     /// Shows what a query gives now.
     pub fn newest(self, legend: &str, expression: &str) -> Self {
-        self.target(
-            expression,
-            json!({"legendFormat": legend, "range": false, "instant": true}),
-        )
+        self.target(expression, json!({"legendFormat": legend, "range": false, "instant": true}))
     }
 
     /// Shows the buckets of a histogram.

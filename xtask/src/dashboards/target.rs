@@ -18,11 +18,7 @@ pub fn dashboard() -> Dashboard {
         "Everything that the monitors know about one host.",
     )
     .variable("group", "Group", "heartprobe_targets")
-    .variable(
-        "target",
-        "Host",
-        r#"heartprobe_target_state{group="$group"}"#,
-    )
+    .variable("target", "Host", r#"heartprobe_target_state{group="$group"}"#)
     .row("States", states())
     .row("Network", network())
     .row("Host", host())
@@ -42,10 +38,7 @@ fn states() -> [Panel; 2] {
         timeline("Services", "The state of the host's services, by monitor.")
             .size(24, 6)
             .of_states()
-            .query(
-                "{{service}} ({{instance}})",
-                &peak(&of_host("service_state")),
-            ),
+            .query("{{service}} ({{instance}})", &peak(&of_host("service_state"))),
     ]
 }
 
@@ -88,28 +81,16 @@ fn host() -> [Panel; 4] {
             .unit("percentunit")
             .query("CPU ({{instance}})", &HOST.mean("cpu_load_ratio"))
             .query("memory ({{instance}})", &HOST.mean("memory_used_ratio")),
-        lines(
-            "Clock offset",
-            "How far the host's clock is ahead of the monitor's.",
-        )
-        .unit("s")
-        .query("{{instance}}", &HOST.mean("clock_offset_seconds")),
+        lines("Clock offset", "How far the host's clock is ahead of the monitor's.")
+            .unit("s")
+            .query("{{instance}}", &HOST.mean("clock_offset_seconds")),
         lines("Boots", "How often the host has rebooted.")
             .bars("blue")
             .default("decimals", 0)
-            .query(
-                "{{instance}}",
-                &count_per_step(&of_host("target_boots_total")),
-            ),
-        lines(
-            "Beats",
-            "Beats received from each service per second, and beats lost.",
-        )
-        .unit("cps")
-        .query("{{service}} ({{instance}})", &rate("service_beats_total"))
-        .query(
-            "{{service}}, lost ({{instance}})",
-            &rate("service_beats_lost_total"),
-        ),
+            .query("{{instance}}", &count_per_step(&of_host("target_boots_total"))),
+        lines("Beats", "Beats received from each service per second, and beats lost.")
+            .unit("cps")
+            .query("{{service}} ({{instance}})", &rate("service_beats_total"))
+            .query("{{service}}, lost ({{instance}})", &rate("service_beats_lost_total")),
     ]
 }

@@ -7,23 +7,16 @@ use serde_json::Value;
 use super::{dashboards, query::of_monitors};
 
 fn text<'a>(value: &'a Value, key: &str) -> &'a str {
-    value[key]
-        .as_str()
-        .unwrap_or_else(|| panic!("no text {key}: {value}"))
+    value[key].as_str().unwrap_or_else(|| panic!("no text {key}: {value}"))
 }
 
 fn list<'a>(value: &'a Value, key: &str) -> &'a [Value] {
-    value[key]
-        .as_array()
-        .unwrap_or_else(|| panic!("no list {key}: {value}"))
+    value[key].as_array().unwrap_or_else(|| panic!("no list {key}: {value}"))
 }
 
 /// Returns all dashboards as Grafana reads them.
 fn all() -> Vec<Value> {
-    dashboards()
-        .into_iter()
-        .map(super::model::Dashboard::json)
-        .collect()
+    dashboards().into_iter().map(super::model::Dashboard::json).collect()
 }
 
 /// Every panel but the headings, with the title of its dashboard.
@@ -53,22 +46,14 @@ fn provisioning_includes_the_dashboards() {
 fn data_source_job_and_instance_are_variables() {
     for dashboard in all() {
         let variables = list(&dashboard["templating"], "list");
-        let of_name = |name| {
-            variables
-                .iter()
-                .find(|variable| variable["name"] == name)
-                .unwrap()
-        };
+        let of_name = |name| variables.iter().find(|variable| variable["name"] == name).unwrap();
         assert_eq!(of_name("datasource")["type"], "datasource");
         for name in ["job", "instance"] {
             let variable = of_name(name);
             assert_eq!(variable["multi"], true);
             assert_eq!(variable["allValue"], ".+");
         }
-        for variable in variables
-            .iter()
-            .filter(|variable| variable["type"] == "query")
-        {
+        for variable in variables.iter().filter(|variable| variable["type"] == "query") {
             assert_eq!(variable["refresh"], 2, "when the time range changes");
             assert_eq!(text(&variable["datasource"], "uid"), "${datasource}");
         }
@@ -85,34 +70,21 @@ fn panels_are_side_by_side() {
                 ["x", "y", "w", "h"].map(|key| panel["gridPos"][key].as_u64().unwrap());
             assert!(x + width <= 24, "{panel}");
             let places = (x..x + width).flat_map(|x| (y..y + height).map(move |y| (x, y)));
-            assert!(
-                places.into_iter().all(|place| taken.insert(place)),
-                "{panel}"
-            );
+            assert!(places.into_iter().all(|place| taken.insert(place)), "{panel}");
         }
     }
 }
 
 #[test]
 fn every_panel_has_a_description_and_a_unit() {
-    const UNITS: [&str; 7] = [
-        "locale",
-        "percentunit",
-        "s",
-        "cps",
-        "dateTimeFromNow",
-        "dtdurations",
-        "bool",
-    ];
+    const UNITS: [&str; 7] =
+        ["locale", "percentunit", "s", "cps", "dateTimeFromNow", "dtdurations", "bool"];
     for (name, panel) in panels() {
         assert!(
             !text(&panel, "title").is_empty() && text(&panel, "description").ends_with('.'),
             "{name}"
         );
-        assert!(
-            UNITS.contains(&text(&panel["fieldConfig"]["defaults"], "unit")),
-            "{name}"
-        );
+        assert!(UNITS.contains(&text(&panel["fieldConfig"]["defaults"], "unit")), "{name}");
         assert_eq!(text(&panel["datasource"], "uid"), "${datasource}", "{name}");
         assert!(!list(&panel, "targets").is_empty(), "{name}");
     }
@@ -125,18 +97,15 @@ fn queries_select_the_monitor_and_a_suitable_rate_interval() {
         for target in list(&panel, "targets") {
             let expression = text(target, "expr");
             for part in expression.split("heartprobe_").skip(1) {
-                let at = part
-                    .find(|char: char| !char.is_ascii_alphanumeric() && char != '_')
-                    .unwrap();
+                let at =
+                    part.find(|char: char| !char.is_ascii_alphanumeric() && char != '_').unwrap();
                 assert!(part[at..].starts_with(CHOSEN), "{name}: {expression}");
             }
             for function in ["rate(", "increase("] {
                 for part in expression.split(function).skip(1) {
                     let range = part.split_once('[').unwrap().1;
                     let fits = range.starts_with("$__rate_interval]") && target["interval"] == "1m"
-                        || ["5m]", "1h]", "$__range]"]
-                            .iter()
-                            .any(|long| range.starts_with(long));
+                        || ["5m]", "1h]", "$__range]"].iter().any(|long| range.starts_with(long));
                     assert!(fits, "{name}: {expression}");
                 }
             }
@@ -158,15 +127,10 @@ fn single_values_are_current_and_warn_if_there_is_none() {
         let defaults = &panel["fieldConfig"]["defaults"];
         if panel["type"] == "stat" {
             assert!(
-                list(&panel, "targets")
-                    .iter()
-                    .all(|target| target["instant"] == true),
+                list(&panel, "targets").iter().all(|target| target["instant"] == true),
                 "{name}"
             );
-            assert_eq!(
-                defaults["mappings"][0]["options"]["result"]["color"], "orange",
-                "{name}"
-            );
+            assert_eq!(defaults["mappings"][0]["options"]["result"]["color"], "orange", "{name}");
         } else if panel["type"] == "bargauge" {
             assert_eq!(defaults["min"], 0, "{name}");
         }
@@ -190,10 +154,7 @@ fn links_keep_the_variables() {
     let dashboards = all();
     for (name, panel) in panels() {
         let links = panel["fieldConfig"]["defaults"]["links"].as_array();
-        for link in links
-            .into_iter()
-            .flatten()
-            .filter(|link| text(link, "url").starts_with("/d/"))
+        for link in links.into_iter().flatten().filter(|link| text(link, "url").starts_with("/d/"))
         {
             let (place, variables) = text(link, "url").split_once('?').unwrap();
             let uid = place.strip_prefix("/d/").unwrap();
@@ -205,20 +166,12 @@ fn links_keep_the_variables() {
                     .any(|variable| variable["name"] == name)
             };
             for kept in ["datasource", "job", "instance"] {
-                assert!(
-                    variables.contains(&format!("&${{{kept}:queryparam}}")),
-                    "{name}"
-                );
+                assert!(variables.contains(&format!("&${{{kept}:queryparam}}")), "{name}");
             }
-            let variables = variables
-                .split('&')
-                .filter_map(|part| part.strip_prefix("var-"));
+            let variables = variables.split('&').filter_map(|part| part.strip_prefix("var-"));
             for variable in variables {
                 assert!(variable.ends_with(":percentencode}"), "{name}: {variable}");
-                assert!(
-                    has(variable.split_once('=').unwrap().0),
-                    "{name}: {variable}"
-                );
+                assert!(has(variable.split_once('=').unwrap().0), "{name}: {variable}");
             }
         }
     }

@@ -20,23 +20,14 @@ pub fn check(root: &Path) -> Result<Option<&'static str>> {
     let mut text = include_str!("types.ts").to_owned();
     let all = dashboards().map(|dashboard| (dashboard.name(), dashboard.json()));
     for (name, json) in all.into_iter().chain([("archive", archive::dashboard())]) {
-        writeln!(
-            text,
-            "export const {name} = {json:#} satisfies Dashboard & Panels;"
-        )?;
+        writeln!(text, "export const {name} = {json:#} satisfies Dashboard & Panels;")?;
     }
     fs::write(folder.join("dashboards.ts"), text)?;
     process::run(
         Command::new("node")
             .current_dir(folder)
             .arg("node_modules/typescript/bin/tsc")
-            .args([
-                "--noEmit",
-                "--strict",
-                "--skipLibCheck",
-                "--target",
-                "es2022",
-            ])
+            .args(["--noEmit", "--strict", "--skipLibCheck", "--target", "es2022"])
             .args(["--module", "esnext", "--moduleResolution", "bundler"])
             .arg("dashboards.ts"),
     )?;

@@ -7,13 +7,9 @@ use super::{
 
 /// Returns the dashboard.
 pub fn dashboard() -> Dashboard {
-    Dashboard::new(
-        "zone",
-        "Heartprobe: zone",
-        "Delay and loss of one site, rack or group.",
-    )
-    .variable("scope", "Zone", "heartprobe_scope_loss_ratio")
-    .row("Delay and loss", smoke("$scope"))
+    Dashboard::new("zone", "Heartprobe: zone", "Delay and loss of one site, rack or group.")
+        .variable("scope", "Zone", "heartprobe_scope_loss_ratio")
+        .row("Delay and loss", smoke("$scope"))
 }
 
 /// Returns the smoke graph of a scope. Grafana finds a band by its name, so only the median and
@@ -43,12 +39,8 @@ pub fn smoke(scope: &str) -> [Panel; 2] {
             .query("25 %", &percentile(25, 0.5))
             .query("5 %", &percentile(5, 0.0))
             .bands("blue", &[["95 %", "5 %"], ["75 %", "25 %"]]),
-        graph(
-            "Loss",
-            "The fraction of pings that live hosts lost.",
-            "percentunit",
-        )
-        .size(24, 5)
-        .query("lost ({{instance}})", &loss),
+        graph("Loss", "The fraction of pings that live hosts lost.", "percentunit")
+            .size(24, 5)
+            .query("lost ({{instance}})", &loss),
     ]
 }

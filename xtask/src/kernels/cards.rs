@@ -7,12 +7,8 @@ use anyhow::Result;
 use super::emulator;
 
 /// The cards as the emulator names them, and how many queues each has on the side of the wire.
-const CARDS: [(&str, u32); 4] = [
-    ("virtio-net-pci,mq=on,vectors=10", 4),
-    ("e1000e", 1),
-    ("vmxnet3", 1),
-    ("igb", 1),
-];
+const CARDS: [(&str, u32); 4] =
+    [("virtio-net-pci,mq=on,vectors=10", 4), ("e1000e", 1), ("vmxnet3", 1), ("igb", 1)];
 
 /// The modules of their drivers, and what those need.
 pub const MODULES: [&str; 12] = [
@@ -65,21 +61,9 @@ impl Cards {
 
     /// Returns the command that runs the one which follows it, the emulator, beside the fleet. `daemon` answers there.
     pub fn runner(&self, daemon: &Path) -> Vec<String> {
-        let wires: Vec<_> = self
-            .cards
-            .iter()
-            .map(|(_, queues)| queues.to_string())
-            .collect();
+        let wires: Vec<_> = self.cards.iter().map(|(_, queues)| queues.to_string()).collect();
         let script = include_str!("fleet.sh");
-        let words = [
-            "unshare",
-            "--map-root-user",
-            "--net",
-            "sh",
-            "-c",
-            script,
-            "fleet.sh",
-        ];
+        let words = ["unshare", "--map-root-user", "--net", "sh", "-c", script, "fleet.sh"];
         let mut words = words.map(str::to_owned).to_vec();
         words.extend([daemon.to_string_lossy().into_owned(), wires.join(" ")]);
         words
@@ -94,9 +78,7 @@ impl Cards {
                 "tap,id=wire{wire},ifname=wire{wire},script=no,downscript=no,queues={queues}"
             ));
             devices.push("-device".to_owned());
-            devices.push(format!(
-                "{card},netdev=wire{wire},mac=52:54:00:00:00:0{wire}"
-            ));
+            devices.push(format!("{card},netdev=wire{wire},mac=52:54:00:00:00:0{wire}"));
         }
         devices
     }

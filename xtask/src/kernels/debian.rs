@@ -58,11 +58,7 @@ impl DebianKernel {
             .next()
             .context("the package has no modules")??;
         let release = release.file_name().to_string_lossy().into_owned();
-        Ok(Self {
-            release,
-            architecture,
-            folder,
-        })
+        Ok(Self { release, architecture, folder })
     }
 
     /// Returns the kernel itself.
@@ -77,11 +73,9 @@ impl DebianKernel {
         let mut files = Vec::new();
         for wanted in wanted {
             let wanted = folder.join("kernel").join(wanted);
-            for path in [
-                wanted.clone(),
-                wanted.with_extension("ko"),
-                wanted.with_extension("ko.xz"),
-            ] {
+            for path in
+                [wanted.clone(), wanted.with_extension("ko"), wanted.with_extension("ko.xz")]
+            {
                 collect(&path, &mut files)?;
             }
         }
@@ -124,11 +118,7 @@ fn newest(mut cache: Command, series: &str, suffix: &str) -> Option<String> {
         let is_kernel = rest.starts_with('.') && !rest.ends_with(char::is_alphabetic);
         is_kernel.then(|| numbers(rest))
     };
-    names
-        .lines()
-        .filter(|name| version(name).is_some())
-        .max_by_key(version)
-        .map(ToOwned::to_owned)
+    names.lines().filter(|name| version(name).is_some()).max_by_key(version).map(ToOwned::to_owned)
 }
 
 /// Returns the numbers in a version, for comparing.

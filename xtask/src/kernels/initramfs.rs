@@ -80,21 +80,8 @@ impl Initramfs {
         let name = path.trim_start_matches('/');
         let (length, name_length) = (content.len() as u32, name.len() as u32 + 1);
         // Inode, mode, owner, group, links, time, size, device (two of two), length of the name, checksum.
-        let fields = [
-            self.paths.len() as u32,
-            mode,
-            0,
-            0,
-            1,
-            0,
-            length,
-            0,
-            0,
-            0,
-            0,
-            name_length,
-            0,
-        ];
+        let fields =
+            [self.paths.len() as u32, mode, 0, 0, 1, 0, length, 0, 0, 0, 0, name_length, 0];
         self.archive.extend(b"070701");
         for field in fields {
             self.archive.extend(format!("{field:08x}").bytes());

@@ -96,11 +96,7 @@ impl<'a> Machine<'a> {
         for (name, module) in kernel.modules(modules)? {
             initramfs.file(&folder.join(name), &module);
         }
-        Ok(Self {
-            kernel,
-            initramfs,
-            steps: String::new(),
-        })
+        Ok(Self { kernel, initramfs, steps: String::new() })
     }
 
     /// Adds a program of this machine.
@@ -128,8 +124,7 @@ impl<'a> Machine<'a> {
         limit: Duration,
     ) -> Result<Vec<String>> {
         let release = &self.kernel.release;
-        self.initramfs
-            .file(Path::new("/steps"), self.steps.as_bytes());
+        self.initramfs.file(Path::new("/steps"), self.steps.as_bytes());
         let folder = root.join("target/kernels");
         fs::create_dir_all(&folder)?;
         let file = folder.join(format!("{release}.cpio"));

@@ -48,8 +48,7 @@ pub fn package(
     // For another architecture, `dpkg-shlibdeps` asks for the builder's version of glibc, which would lock out Ubuntu 22.04.
     if architecture != Architecture::native()? {
         let mut read = Command::new("readelf");
-        read.args(["--version-info", "--wide"])
-            .arg(tree.folder.join("usr/bin").join(name));
+        read.args(["--version-info", "--wide"]).arg(tree.folder.join("usr/bin").join(name));
         if runs_with_glibc_2_34(&process::answer(&mut read).context("`readelf` fails")?) {
             pack.args(["--variant", "cross"]);
         }
@@ -80,9 +79,7 @@ fn runs_with_glibc_2_34(printed: &str) -> bool {
 /// Fails unless the package asks for a version of glibc. cargo-deb goes on if `dpkg-shlibdeps` finds none.
 fn check_dependencies(depends: &str) -> Result<()> {
     ensure!(
-        depends
-            .split(", ")
-            .any(|name| name.starts_with("libc6 (>=") || name.starts_with("libc6:")),
+        depends.split(", ").any(|name| name.starts_with("libc6 (>=") || name.starts_with("libc6:")),
         "the package depends on {depends:?}, and on no version of libc6: run `dpkg-shlibdeps` on the program to see why"
     );
     Ok(())

@@ -28,9 +28,5 @@ pub fn empty_folder(folder: &Path) -> Result<()> {
 
 /// Compresses a file in its place, the same each time.
 pub fn compress(file: &Path) -> Result<()> {
-    process::run(
-        Command::new("gzip")
-            .args(["-9", "--force", "--no-name"])
-            .arg(file),
-    )
+    process::run(Command::new("gzip").args(["-9", "--force", "--no-name"]).arg(file))
 }

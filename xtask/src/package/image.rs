@@ -42,14 +42,7 @@ fn writable(product: Product) -> &'static [&'static str] {
 pub fn lay_out(root: &Path, programs: &Programs, folder: &Path) -> Result<()> {
     empty_folder(folder)?;
     let product = programs.product;
-    for inner in [
-        "etc/heartprobe",
-        "etc/ssl/certs",
-        "run",
-        "tmp",
-        "usr/bin",
-        "var/lib",
-    ] {
+    for inner in ["etc/heartprobe", "etc/ssl/certs", "run", "tmp", "usr/bin", "var/lib"] {
         fs::create_dir_all(folder.join(inner))?;
     }
     let documents = folder.join("usr/share/doc").join(product.name());
@@ -169,11 +162,7 @@ fn layer(root: &Path, programs: &Programs, output: &Path) -> Result<(Vec<u8>, St
         fs::create_dir_all(folder.join(inner))?;
     }
     let mut change = Command::new("chmod");
-    process::run(
-        change
-            .current_dir(&folder)
-            .args(["-R", "755", "run", "var"]),
-    )?;
+    process::run(change.current_dir(&folder).args(["-R", "755", "run", "var"]))?;
     // The same files give the same digest.
     let archive = |action, owner| {
         let mut tar = tar(action, owner, &file, &folder);

@@ -35,11 +35,7 @@ pub struct Compiler {
 impl Compiler {
     /// Returns the one for this machine.
     pub fn native() -> Result<Self> {
-        Ok(Self {
-            architecture: Architecture::native()?,
-            is_cross: false,
-            from_source: None,
-        })
+        Ok(Self { architecture: Architecture::native()?, is_cross: false, from_source: None })
     }
 
     /// Returns the one for the other architecture, and installs what it lacks.
@@ -47,11 +43,7 @@ impl Compiler {
     /// # Errors
     /// With what to do, if that cannot be installed.
     pub fn cross(architecture: Architecture) -> Result<Self> {
-        let mut compiler = Self {
-            architecture,
-            is_cross: true,
-            from_source: None,
-        };
+        let mut compiler = Self { architecture, is_cross: true, from_source: None };
         if setup::installed(&compiler.tool("gcc")).is_none() {
             setup::ensure_packages(&[
                 &format!("gcc-{}-linux-gnu", architecture.machine().replace('_', "-")),
@@ -87,10 +79,8 @@ impl Compiler {
         };
         // Flags after `--` concern the last crate alone. The dynamic one comes last, and stays where cargo leaves it.
         let statically = ["--", "-C", "target-feature=+crt-static"];
-        for (flags, program) in [
-            (&statically[..], &programs.standalone),
-            (&[], &programs.dynamic),
-        ] {
+        for (flags, program) in [(&statically[..], &programs.standalone), (&[], &programs.dynamic)]
+        {
             let (mut cargo, built) = self.cargo(root, product)?;
             process::run(cargo.args(flags))?;
             let mut strip = Command::new(self.tool("strip"));
@@ -114,11 +104,7 @@ impl Compiler {
             cargo
         };
         // Another compiler would replace the build scripts of the usual one.
-        let mut folder = root.join(if self.is_cross {
-            "target/cross"
-        } else {
-            "target"
-        });
+        let mut folder = root.join(if self.is_cross { "target/cross" } else { "target" });
         let profile = match product {
             Product::Agent => "agent",
             Product::Full => "release",

@@ -12,15 +12,9 @@ pub struct Tool {
     version: &'static str,
 }
 
-pub const CARGO_DEB: Tool = Tool {
-    subcommand: "deb",
-    version: "3.8.0",
-};
+pub const CARGO_DEB: Tool = Tool { subcommand: "deb", version: "3.8.0" };
 
-pub const CARGO_CYCLONEDX: Tool = Tool {
-    subcommand: "cyclonedx",
-    version: "0.5.10",
-};
+pub const CARGO_CYCLONEDX: Tool = Tool { subcommand: "cyclonedx", version: "0.5.10" };
 
 impl Tool {
     /// Returns the command that runs the tool in the repository. The first call installs the tool below `target/`.

@@ -19,18 +19,9 @@ use crate::process;
 /// Files and folders of the repository that both packages have, and where they are installed.
 const FILES: [(&str, &str); 7] = [
     ("deploy/agent.yml", "etc/heartprobe/agent.yml"),
-    (
-        "deploy/heartprobe-agent.service",
-        "usr/lib/systemd/system/heartprobe-agent.service",
-    ),
-    (
-        "deploy/heartprobe-reflect.service",
-        "usr/lib/systemd/system/heartprobe-reflect.service",
-    ),
-    (
-        "deploy/heartprobe.sysusers",
-        "usr/lib/sysusers.d/heartprobe.conf",
-    ),
+    ("deploy/heartprobe-agent.service", "usr/lib/systemd/system/heartprobe-agent.service"),
+    ("deploy/heartprobe-reflect.service", "usr/lib/systemd/system/heartprobe-reflect.service"),
+    ("deploy/heartprobe.sysusers", "usr/lib/sysusers.d/heartprobe.conf"),
     ("deploy/polkit.rules", "usr/share/heartprobe/polkit.rules"),
     ("README.md", "usr/share/doc/heartprobe/README.md"),
     ("docs", "usr/share/doc/heartprobe/docs"),
@@ -41,14 +32,8 @@ pub const MONITOR_CONFIG: &str = "etc/heartprobe/heartprobe.yml";
 
 /// The files that only the monitor needs. `heartprobe extract` fills `usr/share/heartprobe`.
 const MONITOR_FILES: [(&str, &str); 4] = [
-    (
-        "probe-user/src/commands/init/heartprobe.yml",
-        MONITOR_CONFIG,
-    ),
-    (
-        "deploy/heartprobe.service",
-        "usr/lib/systemd/system/heartprobe.service",
-    ),
+    ("probe-user/src/commands/init/heartprobe.yml", MONITOR_CONFIG),
+    ("deploy/heartprobe.service", "usr/lib/systemd/system/heartprobe.service"),
     (
         "deploy/quickstart/heartprobe-alertmanager.service",
         "usr/lib/systemd/system/heartprobe-alertmanager.service",
@@ -64,18 +49,9 @@ const HOST_COMMANDS: [&str; 4] = ["agent", "beat", "guard", "reflect"];
 
 /// What `heartprobe generate` writes beside man pages, and where that is installed.
 const COMPLETIONS: [(&str, &str); 3] = [
-    (
-        "heartprobe.bash",
-        "usr/share/bash-completion/completions/heartprobe",
-    ),
-    (
-        "_heartprobe",
-        "usr/share/zsh/vendor-completions/_heartprobe",
-    ),
-    (
-        "heartprobe.fish",
-        "usr/share/fish/vendor_completions.d/heartprobe.fish",
-    ),
+    ("heartprobe.bash", "usr/share/bash-completion/completions/heartprobe"),
+    ("_heartprobe", "usr/share/zsh/vendor-completions/_heartprobe"),
+    ("heartprobe.fish", "usr/share/fish/vendor_completions.d/heartprobe.fish"),
 ];
 
 /// The files of one product.
@@ -88,10 +64,7 @@ pub struct Tree {
 impl Tree {
     /// Lays out the files with this program. `generator` is a `heartprobe` that runs on this machine, and writes the man pages.
     pub fn new(root: &Path, product: Product, program: &Path, generator: &Path) -> Result<Self> {
-        let tree = Self {
-            product,
-            folder: root.join("target/package/tree"),
-        };
+        let tree = Self { product, folder: root.join("target/package/tree") };
         empty_folder(&tree.folder)?;
         tree.copy(root, &FILES)?;
         let name = product.name();

@@ -25,12 +25,8 @@ use super::files::empty_folder;
 use crate::setup;
 
 /// What the trials of containers run, as program and package.
-const CONTAINER_TOOLS: [(&str, &str); 4] = [
-    ("buildah", "buildah"),
-    ("runc", "runc"),
-    ("skopeo", "skopeo"),
-    ("umoci", "umoci"),
-];
+const CONTAINER_TOOLS: [(&str, &str); 4] =
+    [("buildah", "buildah"), ("runc", "runc"), ("skopeo", "skopeo"), ("umoci", "umoci")];
 
 /// How long a condition is waited for.
 const PATIENCE: Duration = Duration::from_mins(1);

@@ -44,10 +44,5 @@ pub fn expressions() -> [Value; 2] {
 
 /// Returns a template that prints the sentence, or else the `fallback`.
 pub fn summary(fallback: &str) -> String {
-    [
-        "{{ with .Values.sentence.Labels.text }}{{ . }}{{ else }}",
-        fallback,
-        "{{ end }}",
-    ]
-    .concat()
+    ["{{ with .Values.sentence.Labels.text }}{{ . }}{{ else }}", fallback, "{{ end }}"].concat()
 }

@@ -49,7 +49,6 @@ impl CargoTool {
                     .args(self.options),
             )?;
         }
-        self.find(root)
-            .with_context(|| format!("{} does not start", self.name))
+        self.find(root).with_context(|| format!("{} does not start", self.name))
     }
 }

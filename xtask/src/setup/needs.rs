@@ -9,10 +9,7 @@ pub const EMULATOR: &str = "qemu-system-x86_64";
 /// For the unit tests of the eBPF programs, and for every test network.
 pub const NETWORK: Needs = &[LINKS];
 
-const LINKS: &[Need] = &[
-    Need::Package("ethtool", "ethtool"),
-    Need::Package("ip", "iproute2"),
-];
+const LINKS: &[Need] = &[Need::Package("ethtool", "ethtool"), Need::Package("ip", "iproute2")];
 
 /// For the trial of `cargo install`.
 pub const INSTALL: Needs = &[LINKS, &[Need::Package("busybox", "busybox-static")]];
@@ -71,10 +68,7 @@ const BASICS: &[Need] = &[
     }),
     Need::Service(Service {
         reads_usr_share: true,
-        ..Service::new(
-            "prometheus-alertmanager",
-            &["amtool", "prometheus-alertmanager"],
-        )
+        ..Service::new("prometheus-alertmanager", &["amtool", "prometheus-alertmanager"])
     }),
 ];
 
@@ -83,10 +77,7 @@ const PEERS: &[Need] = &[
     Need::Package("chromedriver", "chromium-driver"),
     Need::Package("chromium", "chromium"),
     Need::Package("fping", "fping"),
-    Need::Service(Service::new(
-        "prometheus-blackbox-exporter",
-        &["prometheus-blackbox-exporter"],
-    )),
+    Need::Service(Service::new("prometheus-blackbox-exporter", &["prometheus-blackbox-exporter"])),
     Need::Postgres,
 ];
 
@@ -106,19 +97,12 @@ pub const KERNELS: Needs = &[
 ];
 
 /// For the trials of the packages, in addition to [`TESTS`] and [`KERNELS`].
-pub const PACKAGES: Needs = &[&[
-    Need::Package("lintian", "lintian"),
-    Need::Package("mmdebstrap", "mmdebstrap"),
-]];
+pub const PACKAGES: Needs =
+    &[&[Need::Package("lintian", "lintian"), Need::Package("mmdebstrap", "mmdebstrap")]];
 
 /// For playing the guides in containers.
-pub const GUIDES: Needs = &[
-    LINKS,
-    &[
-        Need::Package("mmdebstrap", "mmdebstrap"),
-        Need::Package("runc", "runc"),
-    ],
-];
+pub const GUIDES: Needs =
+    &[LINKS, &[Need::Package("mmdebstrap", "mmdebstrap"), Need::Package("runc", "runc")]];
 
 /// For the check of licences and vulnerabilities.
 pub const DEPENDENCIES: Needs = &[&[Need::Cargo(CARGO_DENY)]];
@@ -146,9 +130,5 @@ pub const CARGO_DENY: CargoTool = CargoTool {
     options: &["--debug", "--config=profile.dev.debug=false"],
 };
 
-pub const CARGO_FUZZ: CargoTool = CargoTool {
-    name: "cargo-fuzz",
-    version: "0.13.2",
-    accepts: "0.13.",
-    options: &[],
-};
+pub const CARGO_FUZZ: CargoTool =
+    CargoTool { name: "cargo-fuzz", version: "0.13.2", accepts: "0.13.", options: &[] };

@@ -81,9 +81,7 @@ pub fn install_libraries(package: &str) -> Result<()> {
 pub fn dependencies(package: &str) -> Result<Vec<String>> {
     let listed = query(&["depends", "--important", package]);
     let listed = listed.with_context(|| format!("apt does not know {package}"))?;
-    let names = listed
-        .lines()
-        .filter_map(|line| line.trim().strip_prefix("Depends: "));
+    let names = listed.lines().filter_map(|line| line.trim().strip_prefix("Depends: "));
     Ok(names.map(Into::into).collect())
 }
 
@@ -109,11 +107,7 @@ pub fn unpack(mut apt: Command, packages: &[&str], folder: &Path) -> Result<()> 
     )?;
     for archive in fs::read_dir(&partial)?.collect::<Vec<_>>() {
         let archive = archive?.path();
-        process::run(
-            Command::new("dpkg-deb")
-                .arg("--extract")
-                .args([&archive, &partial]),
-        )?;
+        process::run(Command::new("dpkg-deb").arg("--extract").args([&archive, &partial]))?;
         fs::remove_file(&archive)?;
     }
     fs::rename(&partial, folder).context("name the folder")

@@ -25,13 +25,8 @@ pub fn link(root: &Path) -> Result<()> {
         Some(installed) => installed,
         None => download(&root.join("target/tools/postgresql"))?,
     };
-    process::answer(
-        Command::new(&server)
-            .arg("--version")
-            .uid(NOBODY)
-            .gid(NOBODY),
-    )
-    .with_context(|| format!("the user nobody cannot run {}", server.display()))?;
+    process::answer(Command::new(&server).arg("--version").uid(NOBODY).gid(NOBODY))
+        .with_context(|| format!("the user nobody cannot run {}", server.display()))?;
     let link = programs(root).join("postgres");
     fs::create_dir_all(programs(root))?;
     if link.is_symlink() {
@@ -43,9 +38,7 @@ pub fn link(root: &Path) -> Result<()> {
 
 /// Returns the newest server below a root folder.
 fn find_server(root: &Path) -> Option<PathBuf> {
-    let versions = fs::read_dir(root.join("usr/lib/postgresql"))
-        .ok()?
-        .flatten();
+    let versions = fs::read_dir(root.join("usr/lib/postgresql")).ok()?.flatten();
     let servers = versions.map(|version| version.path().join("bin/postgres"));
     servers.filter(|server| server.is_file()).max()
 }

@@ -34,27 +34,16 @@ pub struct Service {
 
 impl Service {
     pub const fn new(package: &'static str, programs: &'static [&'static str]) -> Self {
-        Self {
-            package,
-            programs,
-            min_version: "0",
-            reads_usr_share: false,
-        }
+        Self { package, programs, min_version: "0", reads_usr_share: false }
     }
 
     pub fn is_present(&self, root: &Path) -> bool {
-        self.programs
-            .iter()
-            .all(|name| program(root, name).is_some())
+        self.programs.iter().all(|name| program(root, name).is_some())
     }
 
     /// Puts the programs into the folder of unpacked programs.
     pub fn unpack(&self, root: &Path) -> Result<()> {
-        let Self {
-            package,
-            min_version,
-            ..
-        } = *self;
+        let Self { package, min_version, .. } = *self;
         let version = packages::candidate(package)?;
         let comparison = ["--compare-versions", &version, "ge", min_version];
         process::answer(Command::new("dpkg").args(comparison))
@@ -83,10 +72,7 @@ impl Service {
 pub fn arm_emulator(root: &Path) -> Result<PathBuf> {
     let service = Service::new("qemu-system-arm", &["qemu-system-aarch64"]);
     if !service.is_present(root) {
-        println!(
-            "unpacking {}, and installing its libraries",
-            service.package
-        );
+        println!("unpacking {}, and installing its libraries", service.package);
         service.unpack(root)?;
     }
     program(root, service.programs[0]).context("there is no emulator for arm64")

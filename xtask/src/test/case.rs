@@ -56,9 +56,7 @@ impl TestCase {
     pub fn list(target: &str, program: &Path, package_folder: &Path) -> Result<Vec<Self>> {
         let listed = process::answer(Command::new(program).args(["--list", "--format", "terse"]))
             .with_context(|| format!("{} does not list its tests", program.display()))?;
-        let names = listed
-            .lines()
-            .filter_map(|line| line.strip_suffix(": test"));
+        let names = listed.lines().filter_map(|line| line.strip_suffix(": test"));
         let case = |name: &str| Self {
             target: target.into(),
             name: name.into(),
@@ -137,18 +135,14 @@ impl Outcome {
         if let Err(error) = exit {
             return Self::Failed(format!("{stdout}{stderr}{error:#}"));
         }
-        let ignored = stdout
-            .lines()
-            .find_map(|line| Some(line.split_once(" ... ignored, ")?.1));
-        let skipped = stderr
-            .lines()
-            .find_map(|line| line.strip_prefix("skipped: "));
+        let ignored = stdout.lines().find_map(|line| Some(line.split_once(" ... ignored, ")?.1));
+        let skipped = stderr.lines().find_map(|line| line.strip_prefix("skipped: "));
         match ignored.or(skipped) {
             Some(reason) => Self::Skipped(reason.into()),
             None if stdout.contains("test result: ok. 1 passed") => Self::Passed,
-            None => Self::Failed(format!(
-                "{stdout}{stderr}the test did not finish, and gave no reason"
-            )),
+            None => {
+                Self::Failed(format!("{stdout}{stderr}the test did not finish, and gave no reason"))
+            }
         }
     }
 }

@@ -34,11 +34,7 @@ pub fn check(root: &Path) -> Result<()> {
     let tests = tree(root, TESTS)?;
     for (selection, remedy) in OTHERS {
         let differences = differences(&tree(root, selection)?, &tests);
-        ensure!(
-            differences.is_empty(),
-            "{remedy}\n{}",
-            differences.join("\n")
-        );
+        ensure!(differences.is_empty(), "{remedy}\n{}", differences.join("\n"));
     }
     let demo = tree(root, "--edges normal,build")?;
     let quick = tree(root, &format!("{E2E_SELECTION} --edges normal,build,dev"))?;
@@ -88,9 +84,7 @@ fn dependencies(tree: &str) -> BTreeSet<(&str, &str)> {
 }
 
 fn packages(tree: &str) -> BTreeSet<(&str, &str)> {
-    tree.lines()
-        .filter_map(|line| line.split_once(']')?.0.split_once(" ["))
-        .collect()
+    tree.lines().filter_map(|line| line.split_once(']')?.0.split_once(" [")).collect()
 }
 
 #[cfg(test)]

@@ -12,13 +12,8 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 
 /// Where the sources are.
-const FOLDERS: [&str; 5] = [
-    "crates",
-    "probe-common/src",
-    "probe-ebpf/src",
-    "probe-user/src",
-    "xtask/src",
-];
+const FOLDERS: [&str; 5] =
+    ["crates", "probe-common/src", "probe-ebpf/src", "probe-user/src", "xtask/src"];
 
 /// The folder of a crate's sources, followed by the names of modules or items.
 type RustPath<'a> = Vec<&'a str>;
@@ -99,9 +94,7 @@ fn imports(sources: &[(String, String)]) -> Imports<'_> {
 /// Returns the module in a file; `None` for tests.
 fn module_of(file: &str) -> Option<RustPath<'_>> {
     let (folder, names) = file.strip_suffix(".rs")?.split_once("/src/")?;
-    let inner = names
-        .split('/')
-        .filter(|_| names != "lib" && names != "main");
+    let inner = names.split('/').filter(|_| names != "lib" && names != "main");
     let module: Vec<_> = [folder].into_iter().chain(inner).collect();
     (!module.iter().any(|name| name.ends_with("tests"))).then_some(module)
 }
@@ -148,9 +141,7 @@ mod tests {
 
     /// Returns the circle among the files of one crate, such as `a b a`.
     fn circle(files: &[(&str, &str)]) -> String {
-        let sources = files
-            .iter()
-            .map(|&(file, text)| (file.to_owned(), text.to_owned()));
+        let sources = files.iter().map(|&(file, text)| (file.to_owned(), text.to_owned()));
         let error = check_sources(&sources.collect::<Vec<_>>()).err();
         let error = error.map(|error| error.to_string()).unwrap_or_default();
         let files = error.split("x/src/").skip(1);

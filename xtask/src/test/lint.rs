@@ -24,9 +24,7 @@ impl TestRun<'_> {
     pub fn formatting(&mut self) -> Result<StepResult> {
         process::run(self.cargo()?.args(["fmt", "--all", "--check"]))?;
         process::run(
-            self.cargo()?
-                .args(["fmt", "--check", "--manifest-path"])
-                .arg("probe-ebpf/Cargo.toml"),
+            self.cargo()?.args(["fmt", "--check", "--manifest-path"]).arg("probe-ebpf/Cargo.toml"),
         )?;
         Ok(StepResult::Done)
     }
@@ -149,9 +147,7 @@ impl TestRun<'_> {
             return self.cannot("no toolchain for BPF");
         }
         if !ebpf::clippy(self.root)? {
-            return Ok(StepResult::LeftOut(
-                "that toolchain has no clippy".to_owned(),
-            ));
+            return Ok(StepResult::LeftOut("that toolchain has no clippy".to_owned()));
         }
         Ok(StepResult::Done)
     }

@@ -92,17 +92,13 @@ fn commands(programs: &[TestProgram]) -> Vec<String> {
             binaries.extend(["--bin", &program.name]);
         } else if UNOPTIMIZED_TESTS.contains(&package) {
             let level = format!("--config profile.test.package.{package}.opt-level=0");
-            commands.push(format!(
-                "{TEST_LIBRARIES} --no-run --package {package} {level}"
-            ));
+            commands.push(format!("{TEST_LIBRARIES} --no-run --package {package} {level}"));
         } else {
             libraries.extend(["--package", package]);
         }
     }
-    for (command, targets) in [
-        (TEST_LIBRARIES, libraries),
-        ("test --locked --workspace", binaries),
-    ] {
+    for (command, targets) in [(TEST_LIBRARIES, libraries), ("test --locked --workspace", binaries)]
+    {
         if !targets.is_empty() {
             commands.push(format!("{command} --no-run {}", targets.join(" ")));
         }

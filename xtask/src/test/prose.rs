@@ -24,11 +24,7 @@ pub fn check(root: &Path) -> Result<()> {
         let numbers = long_lines(&text, width).into_iter();
         errors.extend(numbers.map(|number| format!("{name}:{number}")));
     }
-    ensure!(
-        errors.is_empty(),
-        "wrap these lines at {width} columns:\n{}",
-        errors.join("\n")
-    );
+    ensure!(errors.is_empty(), "wrap these lines at {width} columns:\n{}", errors.join("\n"));
     Ok(())
 }
 

@@ -43,10 +43,8 @@ const CORE: [&str; 5] = [
 ];
 
 /// Their simulations, which take minutes without optimization.
-const SIMULATIONS: [&str; 2] = [
-    "heartprobe_prober tests::",
-    "decisions_equal_those_of_a_full_search",
-];
+const SIMULATIONS: [&str; 2] =
+    ["heartprobe_prober tests::", "decisions_equal_those_of_a_full_search"];
 
 /// For the last lines of the run.
 const LEFT_OUT: &str = "the simulations, the unit tests outside the path from a ping to a \
@@ -63,10 +61,7 @@ pub fn build_e2e(is_optimized: bool) -> Result<Vec<TestCase>> {
     };
     cases.retain(|case| case.matches(&E2E));
     for name in E2E {
-        ensure!(
-            cases.iter().any(|case| case.matches(&[name])),
-            "there is no test {name}"
-        );
+        ensure!(cases.iter().any(|case| case.matches(&[name])), "there is no test {name}");
     }
     Ok(cases)
 }
@@ -78,9 +73,7 @@ fn build_core(is_optimized: bool) -> Result<Vec<TestCase>> {
         programs::build(&core)?
     } else {
         let core = CORE.join(" --package ");
-        programs::run_build(&format!(
-            "{TEST_LIBRARIES} --profile dev --no-run --package {core}"
-        ))?
+        programs::run_build(&format!("{TEST_LIBRARIES} --profile dev --no-run --package {core}"))?
     };
     cases.retain(|case| !case.matches(&SIMULATIONS));
     Ok(cases)

@@ -38,19 +38,13 @@ impl TestRun<'_> {
                 Err(error) => run.cannot(&format!("{error:#}")),
             }
         });
-        self.step("Helm chart", |run| {
-            match setup::from_conda(root, "helm", "kubernetes-helm") {
-                Ok(helm) => trial::chart::run(root, release, &helm).map(done),
-                Err(error) => run.cannot(&format!("{error:#}")),
-            }
+        self.step("Helm chart", |run| match setup::from_conda(root, "helm", "kubernetes-helm") {
+            Ok(helm) => trial::chart::run(root, release, &helm).map(done),
+            Err(error) => run.cannot(&format!("{error:#}")),
         });
         self.step("arm64", |_| trial::arm64::run(root, release).map(done));
-        self.step("Ansible role", |_| {
-            trial::role::run(root, release).map(done)
-        });
-        self.step("package under systemd", |_| {
-            trial::systemd::run(root, release).map(done)
-        });
+        self.step("Ansible role", |_| trial::role::run(root, release).map(done));
+        self.step("package under systemd", |_| trial::systemd::run(root, release).map(done));
     }
 
     pub fn guides(&mut self) -> Result<StepResult> {

@@ -87,12 +87,7 @@ struct Lane {
 
 impl Lane {
     fn new(width: RangeInclusive<usize>, nice: i32) -> Self {
-        Self {
-            queue: VecDeque::new(),
-            running: 0,
-            width,
-            nice,
-        }
+        Self { queue: VecDeque::new(), running: 0, width, nice }
     }
 
     /// Returns a test that may start now. One beyond the minimum width uses up `has_spare_cpu`.
@@ -110,12 +105,7 @@ impl Lane {
 
 /// Adds each test to the queue of its lane.
 fn enqueue([waiting, heavy, computing]: &mut [Lane; 3], mut cases: Vec<TestCase>) {
-    let rank = |case: &TestCase| {
-        FIRST
-            .iter()
-            .take_while(|name| !case.matches(&[name]))
-            .count()
-    };
+    let rank = |case: &TestCase| FIRST.iter().take_while(|name| !case.matches(&[name])).count();
     cases.sort_by_cached_key(rank);
     for case in cases {
         if case.matches(HEAVY) {
@@ -216,10 +206,7 @@ impl CpuTimes {
         let [_user, nice, _system, idle, iowait, ..] = ticks[..] else {
             return Self::default();
         };
-        Self {
-            total: ticks.iter().sum(),
-            spare: nice + idle + iowait,
-        }
+        Self { total: ticks.iter().sum(), spare: nice + idle + iowait }
     }
 
     fn load_since(&self, earlier: &Self) -> f64 {

@@ -116,11 +116,7 @@ impl<'a> TestRun<'a> {
     /// Returns the search path with the unpacked programs.
     pub fn path(&self) -> Result<OsString> {
         let path = env::var_os("PATH").unwrap_or_default();
-        let more = [
-            setup::programs(self.root),
-            "/usr/sbin".into(),
-            "/sbin".into(),
-        ];
+        let more = [setup::programs(self.root), "/usr/sbin".into(), "/sbin".into()];
         Ok(env::join_paths(env::split_paths(&path).chain(more))?)
     }
 }

@@ -16,10 +16,7 @@ use crate::{kernels, process, soak};
 
 /// The slowest simulations, each with its full number of seeds.
 const SEEDS: [(&str, &str); 6] = [
-    (
-        "tests::contract::contract_holds_in_arbitrary_histories",
-        "48",
-    ),
+    ("tests::contract::contract_holds_in_arbitrary_histories", "48"),
     ("tests::rules::rules_hold_in_random_histories", "60"),
     ("tests::dead_switch_is_one_death", "12"),
     ("tests::every_opinion_is_correct", "12"),
@@ -92,9 +89,8 @@ impl TestRun<'_> {
     pub fn seeds(&mut self, options: &TestOptions) -> Result<StepResult> {
         let names = [&[WORLD_SEEDS][..], &SEEDS.map(|(name, _)| name)].concat();
         let built = build_cases(&programs_with(&names)?, &names)?;
-        let (mut cases, others): (Vec<_>, Vec<_>) = built
-            .into_iter()
-            .partition(|case| case.matches(&[WORLD_SEEDS]));
+        let (mut cases, others): (Vec<_>, Vec<_>) =
+            built.into_iter().partition(|case| case.matches(&[WORLD_SEEDS]));
         ensure!(!cases.is_empty(), "there is no test {WORLD_SEEDS}");
         for case in &mut cases {
             case.runs_if_ignored = true;
@@ -109,10 +105,7 @@ impl TestRun<'_> {
     }
 
     pub fn doctests(&mut self) -> Result<StepResult> {
-        process::run(
-            self.cargo()?
-                .args(["test", "--workspace", "--locked", "--doc", "--quiet"]),
-        )?;
+        process::run(self.cargo()?.args(["test", "--workspace", "--locked", "--doc", "--quiet"]))?;
         Ok(StepResult::Done)
     }
 
@@ -127,10 +120,7 @@ impl TestRun<'_> {
         }
         let mut cases = build_cases(&programs_with(&OF_ALL_ENGINES)?, &OF_ALL_ENGINES)?;
         for file in OF_ALL_ENGINES {
-            ensure!(
-                cases.iter().any(|case| case.matches(&[file])),
-                "there is no test {file}"
-            );
+            ensure!(cases.iter().any(|case| case.matches(&[file])), "there is no test {file}");
         }
         let output = Command::new(&self.daemon).arg("check-kernel").output()?;
         let printed = String::from_utf8_lossy(&output.stdout);
@@ -141,9 +131,7 @@ impl TestRun<'_> {
             return Ok(StepResult::LeftOut(line.to_owned()));
         }
         cases.retain(|case| case.matches(&options.patterns()) && !case.matches(WITHOUT_RAW_FRAMES));
-        let cases = cases
-            .into_iter()
-            .map(|case| case.env("HEARTPROBE_TEST_ENGINE", engine));
+        let cases = cases.into_iter().map(|case| case.env("HEARTPROBE_TEST_ENGINE", engine));
         self.run_cases(cases.collect(), || Ok(Vec::new()))
     }
 
@@ -171,14 +159,9 @@ impl TestRun<'_> {
         build_more: impl FnOnce() -> Result<Vec<TestCase>> + Send,
     ) -> Result<StepResult> {
         let path = self.path()?;
-        let copy = if cases.iter().any(TestCase::is_e2e) {
-            PublicCopy::of(&self.daemon)?
-        } else {
-            None
-        };
-        let daemon = copy
-            .as_ref()
-            .map_or_else(|| self.daemon.clone(), PublicCopy::daemon);
+        let copy =
+            if cases.iter().any(TestCase::is_e2e) { PublicCopy::of(&self.daemon)? } else { None };
+        let daemon = copy.as_ref().map_or_else(|| self.daemon.clone(), PublicCopy::daemon);
         let prepare = |cases: Vec<TestCase>| {
             let prepare = |case: TestCase| case.env("PATH", &path).env("HEARTPROBE_BIN", &daemon);
             cases.into_iter().map(prepare).collect()
@@ -216,11 +199,7 @@ fn stages(options: &TestOptions) -> Result<(Vec<TestProgram>, Vec<TestProgram>)>
     let (mut e2e, mut unit): (Vec<_>, Vec<_>) = programs.partition(TestProgram::is_e2e);
     e2e.retain(|_| options.wants(TestPart::E2e));
     unit.retain(|_| options.wants(TestPart::Unit));
-    Ok(if e2e.is_empty() {
-        (unit, e2e)
-    } else {
-        (e2e, unit)
-    })
+    Ok(if e2e.is_empty() { (unit, e2e) } else { (e2e, unit) })
 }
 
 /// Builds the programs, and returns their tests with one of these names.

@@ -22,9 +22,7 @@ impl Tally {
             Outcome::Passed => self.passed += 1,
             Outcome::Skipped(reason) => *self.skipped.entry(reason).or_default() += 1,
             Outcome::Failed(output) => {
-                let panic = output
-                    .lines()
-                    .skip_while(|line| !line.contains(" panicked at "));
+                let panic = output.lines().skip_while(|line| !line.contains(" panicked at "));
                 let lines = panic.take(REPEATED_LINES);
                 let failure = lines.fold(test, |text, line| format!("{text}\n    {line:.200}"));
                 self.failed.push(failure);
@@ -52,10 +50,7 @@ impl fmt::Display for Tally {
         let result = if self.has_failures() { "FAILED" } else { "ok" };
         let (passed, failed) = (self.passed, self.failed.len());
         let skipped: usize = self.skipped.values().sum();
-        writeln!(
-            f,
-            "test result: {result}. {passed} passed; {failed} failed; {skipped} skipped"
-        )
+        writeln!(f, "test result: {result}. {passed} passed; {failed} failed; {skipped} skipped")
     }
 }
 
@@ -67,10 +62,7 @@ mod tests {
     fn skips_are_counted_by_reason_and_failures_are_named() {
         let mut tally = Tally::default();
         tally.add("a".into(), Outcome::Passed);
-        tally.add(
-            "b".into(),
-            Outcome::Failed("log\nthread 'b' panicked at b.rs:\nwhy".into()),
-        );
+        tally.add("b".into(), Outcome::Failed("log\nthread 'b' panicked at b.rs:\nwhy".into()));
         for reason in ["needs root", "needs nft", "needs root"] {
             tally.add("c".into(), Outcome::Skipped(reason.into()));
         }

@@ -62,12 +62,8 @@ impl TestRun<'_> {
 /// Writes the alert rules of a commit to a file, and returns its path.
 fn export_rules(root: &Path, commit: &str) -> Result<PathBuf> {
     let source = format!("{commit}:deploy/prometheus/heartprobe.rules.yml");
-    let rules = process::answer(
-        Command::new("git")
-            .current_dir(root)
-            .args(["show", &source]),
-    )
-    .with_context(|| format!("git does not have {source}; use a full clone"))?;
+    let rules = process::answer(Command::new("git").current_dir(root).args(["show", &source]))
+        .with_context(|| format!("git does not have {source}; use a full clone"))?;
     let file = root.join(format!("target/upgrade/{commit}.rules.yml"));
     fs::write(&file, rules)?;
     Ok(file)
@@ -78,30 +74,14 @@ fn build_release(root: &Path, commit: &str, work: &Path) -> Result<PathBuf> {
     fs::create_dir_all(work)?;
     let sources = work.join("sources.tar");
     let mut pack = Command::new("git");
-    process::run(
-        pack.current_dir(root)
-            .args(["archive", commit, "--output"])
-            .arg(&sources),
-    )?;
+    process::run(pack.current_dir(root).args(["archive", commit, "--output"]).arg(&sources))?;
     let mut unpack = Command::new("tar");
-    process::run(
-        unpack
-            .current_dir(work)
-            .args(["--touch", "-xf"])
-            .arg(sources),
-    )?;
+    process::run(unpack.current_dir(work).args(["--touch", "-xf"]).arg(sources))?;
     // In the workspace's own target folder, cargo would confuse the crates of both versions.
     let mut build = process::cargo();
     build
         .current_dir(work)
-        .args([
-            "build",
-            "--locked",
-            "--target-dir",
-            "target",
-            "--package",
-            "heartprobe",
-        ])
+        .args(["build", "--locked", "--target-dir", "target", "--package", "heartprobe"])
         .args(["--config", r#"profile.dev.package."*".opt-level=0"#])
         .env("CARGO_PROFILE_DEV_DEBUG", "false")
         .env("CARGO_INCREMENTAL", "0");

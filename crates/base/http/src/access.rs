@@ -75,9 +75,7 @@ impl TlsAccess {
                 return Err(io::Error::other("the client has no certificate"));
             };
             if !alt_names::of_certificate(certificate).any(|name| allowed.contains(&name)) {
-                return Err(io::Error::other(
-                    "the certificate of the client is for another name",
-                ));
+                return Err(io::Error::other("the certificate of the client is for another name"));
             }
         }
         Ok(stream)
@@ -141,10 +139,8 @@ pub(super) async fn guard(
         Some(Problem(StatusCode::FORBIDDEN, detail).into_response())
     } else {
         let is_local = is_local(&client, request.headers());
-        let user = access
-            .users
-            .authenticate(authorization, client.address, || client.suspect(true))
-            .await;
+        let user =
+            access.users.authenticate(authorization, client.address, || client.suspect(true)).await;
         access.refusal(user, is_change, is_local)
     };
     client.suspect(refusal.is_some());
@@ -159,10 +155,7 @@ pub(super) async fn guard(
         },
     };
     for (name, value) in &access.headers {
-        answer
-            .headers_mut()
-            .entry(name)
-            .or_insert_with(|| value.clone());
+        answer.headers_mut().entry(name).or_insert_with(|| value.clone());
     }
     answer
 }
@@ -305,9 +298,7 @@ mod tests {
         }
         // A proxy may change the host.
         let proxied = [host, ("origin", "https://hp.example")];
-        assert!(!is_other(
-            &[&proxied[..], &[("sec-fetch-site", "same-origin")]].concat()
-        ));
+        assert!(!is_other(&[&proxied[..], &[("sec-fetch-site", "same-origin")]].concat()));
         assert!(is_other(&[host, ("sec-fetch-site", "cross-site")]));
     }
 

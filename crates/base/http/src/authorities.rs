@@ -63,10 +63,7 @@ impl Authorities {
     pub fn new(mut certificates: Vec<CertificateDer<'static>>) -> Self {
         let mut roots = RootCertStore::empty();
         certificates.retain(|certificate| roots.add(certificate.clone()).is_ok());
-        Self {
-            roots,
-            certificates,
-        }
+        Self { roots, certificates }
     }
 
     /// Returns those of the system. Where there are none, every server is refused with a reason.
@@ -90,18 +87,12 @@ impl Authorities {
         if self.contains(chain.own) {
             return verify_trusted(chain.own, now);
         }
-        let (valid, outdated): (Vec<_>, Vec<_>) = self
-            .roots_for(chain)
-            .partition(|root| is_valid(root.der, now));
+        let (valid, outdated): (Vec<_>, Vec<_>) =
+            self.roots_for(chain).partition(|root| is_valid(root.der, now));
         chain.verify_by(&valid, now).map_err(|error| {
-            let needed = outdated
-                .iter()
-                .filter(|&&root| chain.verify_by(&[root], now).is_ok());
+            let needed = outdated.iter().filter(|&&root| chain.verify_by(&[root], now).is_ok());
             let is_self_signed = x509::raw_subject(chain.own) == x509::raw_issuer(chain.own);
-            match (
-                needed.filter_map(|root| x509::not_after(root.der)).max(),
-                error,
-            ) {
+            match (needed.filter_map(|root| x509::not_after(root.der)).max(), error) {
                 (Some(not_after), _) => {
                     CertificateError::Other(OtherError(Arc::new(ExpiredRoot { not_after }))).into()
                 }
@@ -124,20 +115,12 @@ impl Authorities {
         if self.contains(chain.own) {
             return Vec::new();
         }
-        let sent = chain
-            .intermediates
-            .iter()
-            .map(|der| Issuer { der, anchor: None });
-        let candidates = self
-            .roots_for(chain)
-            .chain(sent)
-            .filter(|issuer| is_valid(issuer.der, now));
+        let sent = chain.intermediates.iter().map(|der| Issuer { der, anchor: None });
+        let candidates =
+            self.roots_for(chain).chain(sent).filter(|issuer| is_valid(issuer.der, now));
         let needed = issuers::needed(chain, candidates.collect(), now).into_iter();
         needed
-            .map(|issuer| NeededCertificate {
-                der: issuer.der,
-                is_root: issuer.anchor.is_some(),
-            })
+            .map(|issuer| NeededCertificate { der: issuer.der, is_root: issuer.anchor.is_some() })
             .collect()
     }
 
@@ -152,10 +135,7 @@ impl Authorities {
         let roots = self.roots.roots.iter().zip(&self.certificates);
         roots
             .filter(move |(anchor, _)| names.contains(&&*anchor.subject))
-            .map(|(anchor, der)| Issuer {
-                der,
-                anchor: Some(anchor),
-            })
+            .map(|(anchor, der)| Issuer { der, anchor: Some(anchor) })
     }
 }
 

@@ -43,10 +43,8 @@ pub async fn bind(address: &str) -> Result<TcpListener, BindError> {
     let bound = match everywhere {
         Some(port) => {
             // The first one also accepts IPv4; the second is for kernels without IPv6.
-            let any: [SocketAddr; 2] = [
-                (Ipv6Addr::UNSPECIFIED, port).into(),
-                (Ipv4Addr::UNSPECIFIED, port).into(),
-            ];
+            let any: [SocketAddr; 2] =
+                [(Ipv6Addr::UNSPECIFIED, port).into(), (Ipv4Addr::UNSPECIFIED, port).into()];
             TcpListener::bind(&any[..]).await
         }
         None => TcpListener::bind(address).await,

@@ -30,10 +30,7 @@ pub fn read_certificates(file: &Path) -> anyhow::Result<Vec<CertificateDer<'stat
         let pem = text::read(file, MAX_BYTES)?;
         let certificates: Vec<_> =
             CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>()?;
-        anyhow::ensure!(
-            !certificates.is_empty(),
-            "it has no certificate in PEM format"
-        );
+        anyhow::ensure!(!certificates.is_empty(), "it has no certificate in PEM format");
         Ok(certificates)
     };
     read().with_context(|| format!("cannot read certificates from {}", file.display()))

@@ -73,22 +73,13 @@ impl HttpClient {
     /// If a file for TLS cannot be read, or does not hold what it should.
     pub fn new(options: ClientOptions) -> anyhow::Result<Self> {
         let tls = (options.tls != TlsOptions::default()).then(|| options.tls.load());
-        Ok(Self {
-            tls: tls.transpose()?.map(Arc::new),
-            options: Arc::new(options),
-        })
+        Ok(Self { tls: tls.transpose()?.map(Arc::new), options: Arc::new(options) })
     }
 
     /// Returns the default client, but without any proxy.
     pub fn direct() -> Self {
-        let options = ClientOptions {
-            proxy: Proxy::None,
-            ..ClientOptions::default()
-        };
-        Self {
-            options: Arc::new(options),
-            tls: None,
-        }
+        let options = ClientOptions { proxy: Proxy::None, ..ClientOptions::default() };
+        Self { options: Arc::new(options), tls: None }
     }
 
     /// Sends a request, whose URI is a whole URL, and returns the answer. Of its body at most `limit` bytes are read, and with 0
@@ -121,8 +112,7 @@ impl HttpClient {
         let (mut head, mut body) = request.into_parts();
         let mut url = Url::parse(&head.uri.to_string()).context("invalid URL")?;
         if let Some(credentials) = &self.options.credentials {
-            head.headers
-                .insert(AUTHORIZATION, credentials.header().await?);
+            head.headers.insert(AUTHORIZATION, credentials.header().await?);
         }
         for _ in 0..=MAX_REDIRECTS {
             let proxy = self.options.proxy.for_url(&url)?;
@@ -134,21 +124,15 @@ impl HttpClient {
             let answer = request.body(body.clone()).send().await.map_err(failed)?;
             let Some(next) = redirection(&url, &answer).filter(|_| self.options.follows_redirects)
             else {
-                return Ok(OpenAnswer {
-                    answer,
-                    url,
-                    proxy_name,
-                });
+                return Ok(OpenAnswer { answer, url, proxy_name });
             };
             if answer.status() == StatusCode::SEE_OTHER {
                 (head.method, body) = (Method::GET, Bytes::new());
             }
             if next.origin() != url.origin() {
                 let content_type = head.headers.remove(CONTENT_TYPE);
-                head.headers = content_type
-                    .map(|value| (CONTENT_TYPE, value))
-                    .into_iter()
-                    .collect();
+                head.headers =
+                    content_type.map(|value| (CONTENT_TYPE, value)).into_iter().collect();
             }
             url = next;
         }
@@ -175,9 +159,7 @@ impl HttpClient {
         }) {
             // reqwest takes the name for SNI from the URL.
             headers.insert(HOST, HeaderValue::from_str(url.authority())?);
-            resolver.0 = url
-                .host_str()
-                .map(|host| host.trim_matches(['[', ']']).to_owned());
+            resolver.0 = url.host_str().map(|host| host.trim_matches(['[', ']']).to_owned());
             url.set_host(Some(name))?;
         }
         let client = reqwest::Client::builder()
@@ -187,9 +169,7 @@ impl HttpClient {
             .redirect(redirect::Policy::none())
             .pool_max_idle_per_host(0)
             .user_agent(USER_AGENT);
-        let client = proxy
-            .into_iter()
-            .fold(client, reqwest::ClientBuilder::proxy);
+        let client = proxy.into_iter().fold(client, reqwest::ClientBuilder::proxy);
         let mut request = reqwest::Request::new(method, url);
         *request.headers_mut() = headers;
         Ok((client.build()?, request))

@@ -33,9 +33,7 @@ pub fn keys() -> Vec<&'static str> {
 /// All errors of the file, one on each line.
 pub fn load(file: &path::Path) -> Result<HttpClient, Errors> {
     let advice = "create it, or remove --http.config.file";
-    load_file(file, advice, |text, folder, problems| {
-        parse(text, folder, problems)
-    })
+    load_file(file, advice, |text, folder, problems| parse(text, folder, problems))
 }
 
 fn parse(source: &[u8], folder: &path::Path, problems: &Problems) -> Option<HttpClient> {
@@ -53,10 +51,7 @@ pub fn read(section: &Field<'_>, defaults: ClientOptions) -> Option<HttpClient> 
         credentials: read_credentials(section),
         proxy: read_proxy(&keys),
         follows_redirects: follows_redirects.unwrap_or(defaults.follows_redirects),
-        tls: keys
-            .tls_config
-            .given()
-            .map_or(Some(defaults.tls), read_tls_config)?,
+        tls: keys.tls_config.given().map_or(Some(defaults.tls), read_tls_config)?,
     };
     let client = HttpClient::new(options).map_err(|error| format!("{error:#}"));
     keys.tls_config.given().unwrap_or(section).accept(client)
@@ -66,8 +61,7 @@ fn read_proxy(keys: &ConnectionKeys<'_>) -> Proxy {
     let from_environment = keys.proxy_from_environment.switch();
     let no_proxy = keys.no_proxy.text().unwrap_or_default();
     let Some(field) = keys.proxy_url.given() else {
-        keys.no_proxy
-            .forbid("needs proxy_url; for the proxy variables, set NO_PROXY");
+        keys.no_proxy.forbid("needs proxy_url; for the proxy variables, set NO_PROXY");
         return match from_environment {
             Some(false) => Proxy::None,
             _ => Proxy::Environment,
@@ -81,10 +75,7 @@ fn read_proxy(keys: &ConnectionKeys<'_>) -> Proxy {
     if from_environment == Some(true) {
         field.report("cannot be used together with proxy_from_environment");
     }
-    Proxy::Configured {
-        url: url.unwrap_or_default().to_owned(),
-        no_proxy: no_proxy.to_owned(),
-    }
+    Proxy::Configured { url: url.unwrap_or_default().to_owned(), no_proxy: no_proxy.to_owned() }
 }
 
 /// Reads the credentials from a mapping that accepts the [`CREDENTIAL_KEYS`]. At most one of these keys may be present.
@@ -98,10 +89,7 @@ pub fn read_credentials(section: &Field<'_>) -> Option<Credentials> {
     }
     let (scheme, user, (secret, file)) = if keys.basic_auth.is_given() {
         let keys = BasicKeys::read(&field)?;
-        let user = keys
-            .username
-            .given()
-            .or_else(|| keys.username.refuse("missing"))?;
+        let user = keys.username.given().or_else(|| keys.username.refuse("missing"))?;
         let user = user.text()?.to_owned();
         let password = read_secret(&keys.password, &keys.password_file)?;
         ("Basic", Some(user), password)
@@ -114,15 +102,8 @@ pub fn read_credentials(section: &Field<'_>) -> Option<Credentials> {
         let token = read_secret(&keys.bearer_token, &keys.bearer_token_file)?;
         ("Bearer", None, token)
     };
-    let credentials = Credentials {
-        scheme: scheme.to_owned(),
-        user,
-        secret,
-        file,
-    };
-    section
-        .at(field.place)
-        .accept(credentials.encode(&credentials.secret));
+    let credentials = Credentials { scheme: scheme.to_owned(), user, secret, file };
+    section.at(field.place).accept(credentials.encode(&credentials.secret));
     Some(credentials)
 }
 
@@ -171,33 +152,18 @@ mod tests {
     #[test]
     fn errors_name_the_key() {
         for (source, said) in [
-            (
-                "basic_auth: {username: ann}",
-                "basic_auth.password: missing",
-            ),
+            ("basic_auth: {username: ann}", "basic_auth.password: missing"),
             ("basic_auth: {password: a}", "basic_auth.username: missing"),
             (
                 "authorization: {credentials_file: no}",
                 "authorization.credentials_file: there is no such file",
             ),
-            (
-                "tls_config: {ca_file: no}",
-                "tls_config: cannot read certificates",
-            ),
+            ("tls_config: {ca_file: no}", "tls_config: cannot read certificates"),
             ("tls_config: {cert_file: no}", "are needed together"),
-            (
-                "proxy_url: 'socks5://a:b@c'",
-                "proxy_url: invalid URL: expected http://",
-            ),
+            ("proxy_url: 'socks5://a:b@c'", "proxy_url: invalid URL: expected http://"),
             ("no_proxy: a", "no_proxy: needs proxy_url"),
-            (
-                "bearer_token_file: no",
-                "bearer_token_file: there is no such file",
-            ),
-            (
-                "tls_config: {server_name: 'a b'}",
-                "server_name is not a DNS name",
-            ),
+            ("bearer_token_file: no", "bearer_token_file: there is no such file"),
+            ("tls_config: {server_name: 'a b'}", "server_name is not a DNS name"),
             ("basic_aut: {}", "did you mean basic_auth?"),
             (
                 "{basic_auth: {username: a, password: b}, authorization: {credentials: c}}",

@@ -47,11 +47,7 @@ impl Credentials {
         let mut current = None;
         // A pipe can be read only once.
         if let Some(file) = self.file.clone() {
-            let read = move || {
-                file.is_file()
-                    .then(|| text::read_secret(&file).ok())
-                    .flatten()
-            };
+            let read = move || file.is_file().then(|| text::read_secret(&file).ok()).flatten();
             current = threads::run(read).await.ok().flatten();
         }
         self.encode(current.as_deref().unwrap_or(&self.secret))

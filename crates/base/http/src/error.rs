@@ -51,9 +51,7 @@ impl From<anyhow::Error> for HttpError {
 impl HttpError {
     pub(super) fn of(url: &Url, proxy: Option<&str>, error: reqwest::Error) -> Self {
         let host = url.host_str().unwrap_or_default();
-        let server = url
-            .port()
-            .map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"));
+        let server = url.port().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"));
         let server = match proxy {
             Some(proxy) => format!("{server} through the proxy {proxy}"),
             None => server,
@@ -64,28 +62,19 @@ impl HttpError {
             let cause = cause.clone();
             return Self::Tls { server, cause };
         }
-        let cause = causes(&error)
-            .last()
-            .map(ToString::to_string)
-            .unwrap_or_default();
+        let cause = causes(&error).last().map(ToString::to_string).unwrap_or_default();
         if error.is_connect() {
             return Self::Connect { server, cause };
         }
         let mut protocol = causes(&error).filter_map(|cause| cause.downcast_ref::<hyper::Error>());
-        Self::Exchange {
-            server,
-            cause,
-            is_not_http: protocol.any(hyper::Error::is_parse),
-        }
+        Self::Exchange { server, cause, is_not_http: protocol.any(hyper::Error::is_parse) }
     }
 }
 
 /// Returns an error and its causes, including those within an [`io::Error`], whose `source` skips them.
 fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
-    iter::successors(Some(error), |&error| {
-        match error.downcast_ref::<io::Error>() {
-            Some(error) => error.get_ref().map(|inner| inner as _),
-            None => error.source(),
-        }
+    iter::successors(Some(error), |&error| match error.downcast_ref::<io::Error>() {
+        Some(error) => error.get_ref().map(|inner| inner as _),
+        None => error.source(),
     })
 }

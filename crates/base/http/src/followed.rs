@@ -51,8 +51,7 @@ impl<T: Send + Sync + 'static> Followed<T> {
                 supervisor::spawn("tls-files", Duty::Auxiliary, poll_all)
                     .context("cannot start the thread that reads renewed certificates")?;
             }
-            new.get_or_insert_default()
-                .push(poller(Arc::downgrade(&value.0), files, read));
+            new.get_or_insert_default().push(poller(Arc::downgrade(&value.0), files, read));
         }
         Ok(value)
     }

@@ -61,10 +61,7 @@ fn reachable<'a>(own: &[u8], mut candidates: Vec<Issuer<'a>>) -> Vec<Issuer<'a>>
 fn is_verified(chain: Chain<'_>, issuers: &[Issuer<'_>], now: UnixTime) -> bool {
     let intermediates = issuers.iter().filter(|issuer| issuer.anchor.is_none());
     let intermediates: Vec<_> = intermediates.map(|issuer| issuer.der.clone()).collect();
-    let chain = Chain {
-        intermediates: &intermediates,
-        ..chain
-    };
+    let chain = Chain { intermediates: &intermediates, ..chain };
     chain.verify_by(issuers, now).is_ok()
 }
 

@@ -43,9 +43,7 @@ pub use self::{
 
 /// Returns whether these headers announce JSON, with or without parameters such as `charset=utf-8`.
 pub fn is_json(headers: &HeaderMap) -> bool {
-    let content_type = headers
-        .get(CONTENT_TYPE)
-        .and_then(|value| value.to_str().ok());
+    let content_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let media_type = content_type.and_then(|value| value.split(';').next());
     media_type.is_some_and(|kind| kind.trim().eq_ignore_ascii_case("application/json"))
 }

@@ -34,11 +34,8 @@ impl Problem {
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let Self(status, detail) = self;
-        let report = ProblemReport {
-            title: status.canonical_reason(),
-            status: status.as_u16(),
-            detail,
-        };
+        let report =
+            ProblemReport { title: status.canonical_reason(), status: status.as_u16(), detail };
         let report = serde_json::to_string(&report).unwrap_or_default();
         let content_type = [(header::CONTENT_TYPE, "application/problem+json")];
         (status, content_type, report + "\n").into_response()

@@ -55,11 +55,7 @@ impl Proxy {
         Ok(Some(ChosenProxy {
             settings: login.fold(plain, reqwest::Proxy::custom_http_auth),
             // The matcher has taken user and password out of it.
-            name: proxy
-                .uri()
-                .authority()
-                .map(ToString::to_string)
-                .unwrap_or_default(),
+            name: proxy.uri().authority().map(ToString::to_string).unwrap_or_default(),
         }))
     }
 }

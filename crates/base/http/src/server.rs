@@ -92,12 +92,7 @@ pub async fn serve(
         let server = stream.stream.local_addr().map_or(address, |at| at.ip());
         let (router, watcher) = (router.clone(), graceful.watcher());
         let tls = access.borrow().tls.clone();
-        let client = Client {
-            address,
-            server,
-            access: access.clone(),
-            state: state.clone(),
-        };
+        let client = Client { address, server, access: access.clone(), state: state.clone() };
         let task = tokio::spawn(async move {
             let Some(tls) = tls else {
                 return answer(stream, client, router, watcher).await;
@@ -108,11 +103,7 @@ pub async fn serve(
                 Err(_) => {}
             }
         });
-        connections.push(Connection {
-            address,
-            state,
-            task,
-        });
+        connections.push(Connection { address, state, task });
     }
     drop(listener);
     let _ = timeout(GRACE, graceful.shutdown()).await;
@@ -146,16 +137,9 @@ fn close_one(connections: &mut Vec<Connection>) {
         *counts.entry(connection.address).or_default() += 1;
     }
     let use_of = |i: &usize| {
-        let ConnectionState {
-            last_active,
-            is_suspect,
-        } = &*connections[*i].state;
+        let ConnectionState { last_active, is_suspect } = &*connections[*i].state;
         let has_majority = 2 * counts[&connections[*i].address] > connections.len();
-        (
-            !is_suspect.load(Relaxed),
-            !has_majority,
-            last_active.load(Relaxed),
-        )
+        (!is_suspect.load(Relaxed), !has_majority, last_active.load(Relaxed))
     };
     if let Some(useless) = (0..connections.len()).min_by_key(use_of) {
         connections.swap_remove(useless);
@@ -189,10 +173,7 @@ impl ClientStream {
         let _ = socket.set_tcp_user_timeout(Some(CLIENT_GONE_AFTER));
         let state = ConnectionState::default();
         state.last_active.store(clock::monotonic().0, Relaxed);
-        Self {
-            stream,
-            state: Arc::new(state),
-        }
+        Self { stream, state: Arc::new(state) }
     }
 
     /// Reads or writes, and notes the time.

@@ -62,10 +62,7 @@ struct FollowedConfig {
 /// All errors of the file, one on each line.
 pub fn follow(file: Option<PathBuf>, allows_changes: bool) -> anyhow::Result<CurrentAccess> {
     let Some(file) = file else {
-        let access = WebAccess {
-            allows_changes,
-            ..WebAccess::default()
-        };
+        let access = WebAccess { allows_changes, ..WebAccess::default() };
         return Ok(watch::channel(Arc::new(access)).1);
     };
     let mut config = FollowedConfig::new(file, allows_changes);
@@ -91,12 +88,7 @@ pub fn check(file: PathBuf) -> Result<(), Errors> {
 
 impl FollowedConfig {
     fn new(file: PathBuf, allows_changes: bool) -> Self {
-        Self {
-            file,
-            allows_changes,
-            stamps: Vec::new(),
-            error: None,
-        }
+        Self { file, allows_changes, stamps: Vec::new(), error: None }
     }
 
     fn read(&mut self) -> Result<WebAccess, Errors> {
@@ -130,10 +122,7 @@ impl FollowedConfig {
         }
         self.error = error;
         let access = read.ok()?;
-        tracing::info!(
-            "access to the web server is now as in {}",
-            self.file.display()
-        );
+        tracing::info!("access to the web server is now as in {}", self.file.display());
         Some(access)
     }
 }
@@ -172,8 +161,7 @@ fn read_users(field: &Field<'_>) -> HashMap<String, String> {
             user.report("expected a hash by bcrypt; create one with: htpasswd -nBC 10 NAME");
         }
         if user.name().contains(':') {
-            user.at(key_place)
-                .report("a user name cannot contain a colon");
+            user.at(key_place).report("a user name cannot contain a colon");
         }
         users.insert(user.name().to_owned(), hash.to_owned());
     }

@@ -39,11 +39,7 @@ fn json_is_recognized_with_parameters() {
         ("application/json5", false),
     ] {
         let headers = [(CONTENT_TYPE, HeaderValue::from_static(content_type))];
-        assert_eq!(
-            is_json(&headers.into_iter().collect()),
-            expected,
-            "{content_type}"
-        );
+        assert_eq!(is_json(&headers.into_iter().collect()), expected, "{content_type}");
     }
     assert!(!is_json(&HeaderMap::new()));
 }
@@ -78,10 +74,7 @@ async fn body_is_read_up_to_its_limit() {
         assert_eq!(answer.status(), StatusCode::IM_A_TEAPOT);
         assert_eq!(answer.body(), body);
         let request = server.await.unwrap();
-        assert!(
-            request.starts_with("POST /pot?a=b HTTP/1.1\r\n"),
-            "{request}"
-        );
+        assert!(request.starts_with("POST /pot?a=b HTTP/1.1\r\n"), "{request}");
         assert!(request.contains(&format!("host: {at}\r\n")), "{request}");
     }
 }
@@ -141,22 +134,12 @@ async fn both_sides_authenticate_with_tls() {
         (known.clone(), &by_name, false),
         (named("127.0.0.1", false), &by_name, true),
         (named("other.example.org", false), &url, false),
-        (
-            TlsOptions {
-                ca: None,
-                ..named("other.example.org", true)
-            },
-            &url,
-            true,
-        ),
+        (TlsOptions { ca: None, ..named("other.example.org", true) }, &url, true),
     ] {
         let answer = with_tls(&options).unwrap().send(get(url), 100).await;
         assert_eq!(answer.is_ok(), is_served, "{options:?} {url}: {answer:?}");
     }
-    let nobody = TlsOptions {
-        identity: None,
-        ..known
-    };
+    let nobody = TlsOptions { identity: None, ..known };
     let client = with_tls(&nobody).unwrap();
     client.send(get(&url), 100).await.unwrap_err();
     let error = HttpClient::default().send(get(&url), 100).await;
@@ -183,30 +166,16 @@ async fn serve(answers: &[&str]) -> (String, tokio::task::JoinHandle<Vec<String>
 }
 
 fn bearer(file: Option<std::path::PathBuf>) -> Credentials {
-    Credentials {
-        scheme: "Bearer".to_owned(),
-        user: None,
-        secret: "first".to_owned(),
-        file,
-    }
+    Credentials { scheme: "Bearer".to_owned(), user: None, secret: "first".to_owned(), file }
 }
 
 #[tokio::test]
 async fn redirects_keep_the_message_and_secrets_stay_with_their_origin() {
     let (other, other_requests) = serve(&["200 OK"]).await;
     let away = format!("302 Found\r\nLocation: {other}/c");
-    let (url, requests) = serve(&[
-        "301 Moved\r\nLocation: /b",
-        "301 Moved\r\nLocation: /b",
-        &away,
-    ])
-    .await;
-    let post = || {
-        Request::post(&url)
-            .header("x-token", "t")
-            .body("tea".into())
-            .unwrap()
-    };
+    let (url, requests) =
+        serve(&["301 Moved\r\nLocation: /b", "301 Moved\r\nLocation: /b", &away]).await;
+    let post = || Request::post(&url).header("x-token", "t").body("tea".into()).unwrap();
     let answer = HttpClient::default().send(post(), 0).await.unwrap();
     assert_eq!(answer.status(), StatusCode::MOVED_PERMANENTLY);
     let client = HttpClient::new(ClientOptions {
@@ -214,24 +183,12 @@ async fn redirects_keep_the_message_and_secrets_stay_with_their_origin() {
         follows_redirects: true,
         ..ClientOptions::default()
     });
-    assert_eq!(
-        client.unwrap().send(post(), 0).await.unwrap().status(),
-        StatusCode::OK
-    );
+    assert_eq!(client.unwrap().send(post(), 0).await.unwrap().status(), StatusCode::OK);
     let same = &requests.await.unwrap()[2];
-    assert!(
-        same.starts_with("POST /b ") && same.contains("Bearer first"),
-        "{same}"
-    );
+    assert!(same.starts_with("POST /b ") && same.contains("Bearer first"), "{same}");
     let other = &other_requests.await.unwrap()[0];
-    assert!(
-        other.starts_with("POST /c ") && other.ends_with("tea"),
-        "{other}"
-    );
-    assert!(
-        !other.contains("Bearer") && !other.contains("x-token"),
-        "{other}"
-    );
+    assert!(other.starts_with("POST /c ") && other.ends_with("tea"), "{other}");
+    assert!(!other.contains("Bearer") && !other.contains("x-token"), "{other}");
 }
 
 #[tokio::test]
@@ -248,14 +205,8 @@ async fn rotated_token_is_sent() {
     fs::write(file, "second\n").unwrap();
     client.send(get(&url), 0).await.unwrap();
     let requests = requests.await.unwrap();
-    assert!(
-        requests[0].contains("authorization: Bearer first\r\n"),
-        "{requests:?}"
-    );
-    assert!(
-        requests[1].contains("authorization: Bearer second\r\n"),
-        "{requests:?}"
-    );
+    assert!(requests[0].contains("authorization: Bearer first\r\n"), "{requests:?}");
+    assert!(requests[1].contains("authorization: Bearer second\r\n"), "{requests:?}");
 }
 
 #[tokio::test]
@@ -270,15 +221,8 @@ async fn proxy_gets_all_requests_but_the_exempt_ones() {
         ..ClientOptions::default()
     });
     let client = client.unwrap();
-    client
-        .send(get("http://lists.invalid/a?b"), 0)
-        .await
-        .unwrap();
-    let refused = client
-        .send(get("https://lists.invalid/"), 0)
-        .await
-        .unwrap_err()
-        .to_string();
+    client.send(get("http://lists.invalid/a?b"), 0).await.unwrap();
+    let refused = client.send(get("https://lists.invalid/"), 0).await.unwrap_err().to_string();
     let expected = format!(
         "cannot connect to lists.invalid through the proxy {}: ",
         proxy.trim_start_matches("http://").trim_end_matches('/')
@@ -286,19 +230,9 @@ async fn proxy_gets_all_requests_but_the_exempt_ones() {
     assert!(refused.starts_with(&expected), "{refused}");
     assert_eq!(client.send(get(&direct), 0).await.unwrap().status(), 204);
     let proxied = proxied.await.unwrap();
-    assert!(
-        proxied[0].starts_with("GET http://lists.invalid/a?b "),
-        "{proxied:?}"
-    );
-    assert!(
-        proxied[1].starts_with("CONNECT lists.invalid:443 "),
-        "{proxied:?}"
-    );
-    assert!(
-        proxied
-            .iter()
-            .all(|request| request.contains("Basic YW5uOnNlc2FtZQ=="))
-    );
+    assert!(proxied[0].starts_with("GET http://lists.invalid/a?b "), "{proxied:?}");
+    assert!(proxied[1].starts_with("CONNECT lists.invalid:443 "), "{proxied:?}");
+    assert!(proxied.iter().all(|request| request.contains("Basic YW5uOnNlc2FtZQ==")));
 }
 
 #[test]
@@ -308,16 +242,9 @@ fn wrong_files_are_named() {
     let empty = folder.path().join("empty.pem");
     fs::write(&empty, "").unwrap();
     let error = |files| format!("{:#}", with_tls(&files).err().unwrap());
-    let wrong = TlsOptions {
-        ca: Some(empty.clone()),
-        identity: None,
-        ..TlsOptions::default()
-    };
+    let wrong = TlsOptions { ca: Some(empty.clone()), identity: None, ..TlsOptions::default() };
     assert!(error(wrong).contains("empty.pem: it has no certificate"));
-    let wrong = TlsOptions {
-        identity: known.ca.clone().map(|file| (file, empty)),
-        ..known
-    };
+    let wrong = TlsOptions { identity: known.ca.clone().map(|file| (file, empty)), ..known };
     assert!(error(wrong).contains("no private key in"));
 }
 
@@ -344,8 +271,5 @@ fn invalid_urls_are_refused() {
 }
 
 fn with_tls(tls: &TlsOptions) -> anyhow::Result<HttpClient> {
-    HttpClient::new(ClientOptions {
-        tls: tls.clone(),
-        ..ClientOptions::default()
-    })
+    HttpClient::new(ClientOptions { tls: tls.clone(), ..ClientOptions::default() })
 }

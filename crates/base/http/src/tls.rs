@@ -26,10 +26,8 @@ use crate::{
 };
 
 /// Signatures that ring cannot verify. They are offered only where nothing is verified.
-const UNVERIFIED_SCHEMES: [SignatureScheme; 2] = [
-    SignatureScheme::ECDSA_NISTP521_SHA512,
-    SignatureScheme::RSA_PKCS1_SHA1,
-];
+const UNVERIFIED_SCHEMES: [SignatureScheme; 2] =
+    [SignatureScheme::ECDSA_NISTP521_SHA512, SignatureScheme::RSA_PKCS1_SHA1];
 
 /// How connections by TLS are made. Files have the PEM format.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -64,10 +62,7 @@ impl TlsOptions {
     /// Reads the authorities for a probe, which must fail when the server's clients do. Other
     /// connections outlast their root, so that its expiry does not also stop the page about it.
     pub fn probe_verifier(&self) -> anyhow::Result<Arc<Verifier>> {
-        Ok(Arc::new(Verifier {
-            checks_root: true,
-            ..self.read_verifier()?
-        }))
+        Ok(Arc::new(Verifier { checks_root: true, ..self.read_verifier()? }))
     }
 
     fn read_verifier(&self) -> anyhow::Result<Verifier> {
@@ -86,9 +81,7 @@ impl TlsOptions {
             }
         };
         let name = self.server_name.clone().map(ServerName::try_from);
-        let name = name
-            .transpose()
-            .context("server_name is not a DNS name or an address")?;
+        let name = name.transpose().context("server_name is not a DNS name or an address")?;
         Ok(Verifier::new(trust, name))
     }
 
@@ -169,24 +162,14 @@ impl Verifier {
         sent: &[CertificateDer<'_>],
         describe: impl Fn(NeededCertificate<'_>) -> Option<T>,
     ) -> Vec<T> {
-        let all = sent.iter().map(|der| NeededCertificate {
-            der,
-            is_root: false,
-        });
+        let all = sent.iter().map(|der| NeededCertificate { der, is_root: false });
         let Some((authorities, (own, intermediates))) = self.authorities().zip(sent.split_first())
         else {
             return all.filter_map(describe).collect();
         };
         let issuers = authorities.needed_issuers(self.chain(own, intermediates), UnixTime::now());
-        let own = NeededCertificate {
-            der: own,
-            is_root: false,
-        };
-        issuers
-            .into_iter()
-            .chain([own])
-            .filter_map(describe)
-            .collect()
+        let own = NeededCertificate { der: own, is_root: false };
+        issuers.into_iter().chain([own]).filter_map(describe).collect()
     }
 
     /// Returns `None` if nothing is verified.
@@ -203,11 +186,7 @@ impl Verifier {
         own: &'a CertificateDer<'a>,
         intermediates: &'a [CertificateDer<'a>],
     ) -> Chain<'a> {
-        Chain {
-            own,
-            intermediates,
-            algorithms: self.algorithms.all,
-        }
+        Chain { own, intermediates, algorithms: self.algorithms.all }
     }
 }
 

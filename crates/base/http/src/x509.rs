@@ -91,9 +91,7 @@ fn attribute(name: &[u8], identifier: &[u8]) -> Option<String> {
     let mut attributes = elements(name).flat_map(|(_, set)| elements(set));
     attributes.find_map(|(_, attribute)| {
         let mut parts = elements(attribute);
-        parts
-            .next()
-            .filter(|first| *first == (OBJECT_IDENTIFIER, identifier))?;
+        parts.next().filter(|first| *first == (OBJECT_IDENTIFIER, identifier))?;
         Some(String::from_utf8_lossy(parts.next()?.1).into_owned())
     })
 }
@@ -106,8 +104,7 @@ pub fn is_outdated(der: &[u8]) -> bool {
 
 fn rsa_modulus(der: &[u8]) -> Option<&[u8]> {
     let mut key = elements(sequence(der, 4)?);
-    key.next()
-        .filter(|(_, algorithm)| *algorithm == alg_id::RSA_ENCRYPTION.as_ref())?;
+    key.next().filter(|(_, algorithm)| *algorithm == alg_id::RSA_ENCRYPTION.as_ref())?;
     // A bit string begins with the number of its unused bits.
     first_content(first_content(key.next()?.1.get(1..)?)?)
 }
@@ -170,22 +167,10 @@ mod tests {
 
     fn certificate(tag: u8, time: &str) -> Vec<u8> {
         let element = |tag, content: &[u8]| [&[tag, content.len() as u8], content].concat();
-        let validity = [
-            element(UTC_TIME, b"200101000000Z"),
-            element(tag, time.as_bytes()),
-        ];
-        let (version, serial, empty) = (
-            element(0xa0, &[2, 1, 2]),
-            element(2, &[7]),
-            element(SEQUENCE, &[]),
-        );
-        let signed = [
-            version,
-            serial,
-            empty.clone(),
-            empty,
-            element(SEQUENCE, &validity.concat()),
-        ];
+        let validity = [element(UTC_TIME, b"200101000000Z"), element(tag, time.as_bytes())];
+        let (version, serial, empty) =
+            (element(0xa0, &[2, 1, 2]), element(2, &[7]), element(SEQUENCE, &[]));
+        let signed = [version, serial, empty.clone(), empty, element(SEQUENCE, &validity.concat())];
         element(SEQUENCE, &element(SEQUENCE, &signed.concat()))
     }
 

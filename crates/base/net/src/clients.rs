@@ -21,12 +21,7 @@ pub struct Clients<W> {
 impl<W: Copy + Eq + Hash> Clients<W> {
     /// Serves at most `most` connections at a time, each for at most `longest`.
     pub fn new(most: usize, longest: Duration) -> Self {
-        Self {
-            most,
-            longest,
-            tasks: JoinSet::new(),
-            served: Vec::new(),
-        }
+        Self { most, longest, tasks: JoinSet::new(), served: Vec::new() }
     }
 
     /// Serves another connection on behalf of `client`.
@@ -58,9 +53,7 @@ fn to_replace<W: Eq + Hash>(owners: &[W]) -> usize {
     }
     // Ties go to the last element, so the oldest connection must come last.
     let oldest_last = (0..owners.len()).rev();
-    oldest_last
-        .max_by_key(|&i| counts[&owners[i]])
-        .unwrap_or_default()
+    oldest_last.max_by_key(|&i| counts[&owners[i]]).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -82,9 +75,8 @@ mod tests {
     async fn there_is_always_room_for_another_client() {
         let mut clients = Clients::new(4, Duration::MAX);
         let (answer, answered) = oneshot::channel();
-        clients.serve("modest", async {
-            answer.send(()).map_err(|()| io::ErrorKind::Other.into())
-        });
+        clients
+            .serve("modest", async { answer.send(()).map_err(|()| io::ErrorKind::Other.into()) });
         for _ in 0..100 {
             clients.serve("greedy", future::pending());
         }

@@ -49,10 +49,7 @@ impl Namespace {
         let inside = self.0.try_clone()?;
         let mut command = Command::new(program);
         let enter = move || {
-            Ok(move_into_link_name_space(
-                inside.as_fd(),
-                Some(LinkNameSpaceType::Network),
-            )?)
+            Ok(move_into_link_name_space(inside.as_fd(), Some(LinkNameSpaceType::Network))?)
         };
         // SAFETY: between fork and exec it only makes a system call.
         unsafe { command.pre_exec(enter) };
@@ -65,11 +62,7 @@ impl Namespace {
     /// # Errors
     /// If `ip` is missing or fails, with its message.
     pub fn ip(&self, arguments: &str) -> io::Result<String> {
-        let output = self.enter(|| {
-            Command::new("ip")
-                .args(arguments.split_whitespace())
-                .output()
-        });
+        let output = self.enter(|| Command::new("ip").args(arguments.split_whitespace()).output());
         let output = output.map_err(|error| {
             io::Error::other(format!(
                 "running `ip`, which sets up the network: install iproute2: {error}"
@@ -77,10 +70,7 @@ impl Namespace {
         })?;
         if !output.status.success() {
             let message = String::from_utf8_lossy(&output.stderr);
-            return Err(io::Error::other(format!(
-                "ip {arguments}: {}",
-                message.trim()
-            )));
+            return Err(io::Error::other(format!("ip {arguments}: {}", message.trim())));
         }
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
@@ -97,11 +87,7 @@ pub fn kill_with_thread(command: &mut Command) {
     let arm = move || {
         set_parent_process_death_signal(Some(Signal::KILL))?;
         // If the parent has already ended, there will be no signal.
-        if getppid() == Some(parent) {
-            Ok(())
-        } else {
-            Err(io::ErrorKind::BrokenPipe.into())
-        }
+        if getppid() == Some(parent) { Ok(()) } else { Err(io::ErrorKind::BrokenPipe.into()) }
     };
     // SAFETY: between fork and exec it only makes system calls.
     unsafe { command.pre_exec(arm) };

@@ -99,9 +99,8 @@ impl Network {
 
     /// Returns the distinct interfaces through which traffic for `interfaces` really leaves. For a VLAN that is its parent.
     pub fn served(&self, interfaces: &[InterfaceIndex]) -> Vec<InterfaceIndex> {
-        let served = interfaces
-            .iter()
-            .map(|&index| self.exit(index).map_or(index, |exit| exit.interface));
+        let served =
+            interfaces.iter().map(|&index| self.exit(index).map_or(index, |exit| exit.interface));
         let mut served: Vec<InterfaceIndex> = served.collect();
         served.sort_unstable();
         served.dedup();
@@ -113,21 +112,11 @@ impl Network {
         let link = self.link(index)?;
         let mac = link.ethernet?;
         let Some(vlan) = link.vlan else {
-            return Some(Exit {
-                interface: index,
-                tag: 0,
-                mac,
-                mtu: link.mtu,
-            });
+            return Some(Exit { interface: index, tag: 0, mac, mtu: link.mtu });
         };
         let parent = self.link(vlan.parent?)?;
         let is_plain = parent.ethernet.is_some() && parent.vlan.is_none();
-        is_plain.then_some(Exit {
-            interface: parent.index,
-            tag: vlan.tag,
-            mac,
-            mtu: link.mtu,
-        })
+        is_plain.then_some(Exit { interface: parent.index, tag: vlan.tag, mac, mtu: link.mtu })
     }
 
     /// Works like [`Self::exit`], but returns `None` if raw frames cannot leave that way. A bridge that filters VLANs looks for the

@@ -161,9 +161,7 @@ pub struct Poller {
 impl Poller {
     /// Creates it without connections.
     pub fn new() -> io::Result<Self> {
-        Ok(Self {
-            epoll: epoll::create(epoll::CreateFlags::CLOEXEC)?,
-        })
+        Ok(Self { epoll: epoll::create(epoll::CreateFlags::CLOEXEC)? })
     }
 
     /// Reports each change of a connection once, by this token, until the connection is closed.

@@ -71,16 +71,8 @@ impl Socket {
         if address.is_ipv6() && protocol == Protocol::UDP {
             inner.set_only_v6(true)?;
         }
-        let socket = Self {
-            inner,
-            rejections: options.rejections,
-            dropped: AtomicU32::new(0),
-        };
-        socket.grow(
-            libc::SO_RCVBUFFORCE,
-            libc::SO_RCVBUF,
-            options.receive_buffer,
-        )?;
+        let socket = Self { inner, rejections: options.rejections, dropped: AtomicU32::new(0) };
+        socket.grow(libc::SO_RCVBUFFORCE, libc::SO_RCVBUF, options.receive_buffer)?;
         socket.grow(libc::SO_SNDBUFFORCE, libc::SO_SNDBUF, options.send_buffer)?;
         socket.set(libc::SOL_SOCKET, libc::SO_TIMESTAMPNS, 1)?;
         let (level, local_address, rejections) = if address.is_ipv6() {
@@ -123,11 +115,7 @@ impl Socket {
     /// gives IPv4 packets the identification 0, which some filters drop.
     pub fn allow_fragments(&self, is_allowed: bool) -> io::Result<()> {
         // IPv6 has the same values.
-        let mode = if is_allowed {
-            libc::IP_PMTUDISC_WANT
-        } else {
-            libc::IP_PMTUDISC_PROBE
-        };
+        let mode = if is_allowed { libc::IP_PMTUDISC_WANT } else { libc::IP_PMTUDISC_PROBE };
         if self.local_addr()?.is_ipv4() {
             return self.set(libc::SOL_IP, libc::IP_MTU_DISCOVER, mode);
         }
@@ -147,9 +135,7 @@ impl Socket {
     /// Returns the address of the socket.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         let address = self.inner.local_addr()?;
-        address
-            .as_socket()
-            .ok_or_else(|| io::Error::other("a UDP socket has an IP address"))
+        address.as_socket().ok_or_else(|| io::Error::other("a UDP socket has an IP address"))
     }
 
     /// Reads waiting datagrams, as many as fit into `inbox`, without blocking. Returns their number.
@@ -167,8 +153,7 @@ impl Socket {
     }
 
     fn is_send_buffer_full(&self) -> bool {
-        self.memory_info()
-            .is_some_and(|[_, _, used, size, ..]| used >= size)
+        self.memory_info().is_some_and(|[_, _, used, size, ..]| used >= size)
     }
 
     /// Returns the values `SK_MEMINFO_*` of `linux/sock_diag.h`.
@@ -265,19 +250,9 @@ pub(crate) fn set_option(
     let length = size_of::<i32>() as libc::socklen_t;
     // SAFETY: `value` lives during the call, and has this length.
     let result = unsafe {
-        libc::setsockopt(
-            socket.as_raw_fd(),
-            level,
-            name,
-            (&raw const value).cast(),
-            length,
-        )
+        libc::setsockopt(socket.as_raw_fd(), level, name, (&raw const value).cast(), length)
     };
-    if result == 0 {
-        Ok(())
-    } else {
-        Err(io::Error::last_os_error())
-    }
+    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
 impl AsFd for Socket {
@@ -300,24 +275,14 @@ fn may_be_icmp_error(error: &io::Error) -> bool {
         libc::EMSGSIZE,
         libc::EOPNOTSUPP,
     ];
-    error
-        .raw_os_error()
-        .is_some_and(|errno| icmp.contains(&errno))
+    error.raw_os_error().is_some_and(|errno| icmp.contains(&errno))
 }
 
 /// Returns whether later calls will fail too, because this process may not make them or the socket is broken. ICMP errors and a lack
 /// of memory are never permanent, so no remote host can cause such an error.
 pub fn is_permanent(error: &io::Error) -> bool {
-    let permanent = [
-        libc::EPERM,
-        libc::ENOSYS,
-        libc::EBADF,
-        libc::ENOTSOCK,
-        libc::EINVAL,
-    ];
-    error
-        .raw_os_error()
-        .is_some_and(|errno| permanent.contains(&errno))
+    let permanent = [libc::EPERM, libc::ENOSYS, libc::EBADF, libc::ENOTSOCK, libc::EINVAL];
+    error.raw_os_error().is_some_and(|errno| permanent.contains(&errno))
 }
 
 #[cfg(test)]

@@ -52,11 +52,8 @@ const _: () = assert!(LONGEST_FRAME <= BUFFER as usize && CHUNK.is_multiple_of(B
 const SEND_BUFFER: usize = 1 << 20;
 
 /// A descriptor outside of the memory, which the kernel skips.
-const WITHDRAWN: XdpDesc = XdpDesc {
-    addr: 2 * MEMORY as u64,
-    len: 1,
-    options: XdpDescOptions::empty(),
-};
+const WITHDRAWN: XdpDesc =
+    XdpDesc { addr: 2 * MEMORY as u64, len: 1, options: XdpDescOptions::empty() };
 
 /// Why not all frames have left.
 #[derive(Debug, thiserror::Error)]
@@ -114,14 +111,7 @@ impl XdpSocket {
         let completions = Ring::map(&socket, page, offsets.cr, COMPLETION_RING)?;
         let address = SocketAddrXdp::new(SocketAddrXdpFlags::XDP_COPY, interface.0, queue);
         bind(&socket, &address)?;
-        Ok(Self {
-            socket,
-            memory,
-            tx,
-            completions,
-            queued: 0,
-            has_dropped: false,
-        })
+        Ok(Self { socket, memory, tx, completions, queued: 0, has_dropped: false })
     }
 
     /// Checks that this process can create such sockets.
@@ -186,12 +176,7 @@ impl XdpSocket {
 
 fn create() -> io::Result<OwnedFd> {
     let flags = SocketFlags::CLOEXEC;
-    Ok(socket_with(
-        AddressFamily::XDP,
-        SocketType::RAW,
-        flags,
-        None,
-    )?)
+    Ok(socket_with(AddressFamily::XDP, SocketType::RAW, flags, None)?)
 }
 
 /// A ring that is shared with the kernel.
@@ -207,10 +192,7 @@ impl<T> Ring<T> {
     fn map(socket: &OwnedFd, page: u64, offsets: XdpRingOffset, entries: u32) -> io::Result<Self> {
         let length = offsets.desc as usize + entries as usize * size_of::<T>();
         Ok(Self {
-            memory: MmapOptions::new()
-                .offset(page)
-                .len(length)
-                .map_raw(socket)?,
+            memory: MmapOptions::new().offset(page).len(length).map_raw(socket)?,
             offsets,
             entries,
             of: PhantomData,

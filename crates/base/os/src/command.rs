@@ -86,11 +86,7 @@ impl Drop for RunningCommand {
 /// Logs the first lines of an output stream under `name`. The rest is read and discarded, so that the command never blocks on the
 /// pipe.
 pub async fn log_output(name: String, pipe: impl AsyncRead + Unpin) {
-    first_lines(
-        pipe,
-        |line| tracing::info!(output = %name, "{name}: {line}"),
-    )
-    .await;
+    first_lines(pipe, |line| tracing::info!(output = %name, "{name}: {line}")).await;
 }
 
 async fn first_lines(pipe: impl AsyncRead + Unpin, mut log: impl FnMut(&str)) {
@@ -98,11 +94,7 @@ async fn first_lines(pipe: impl AsyncRead + Unpin, mut log: impl FnMut(&str)) {
     let mut lines = 0;
     loop {
         let mut line = Vec::new();
-        match (&mut pipe)
-            .take(MAX_LINE)
-            .read_until(b'\n', &mut line)
-            .await
-        {
+        match (&mut pipe).take(MAX_LINE).read_until(b'\n', &mut line).await {
             Ok(0) | Err(_) => return,
             Ok(_) if lines < MAX_LINES => {
                 log(String::from_utf8_lossy(&line).trim_end());

@@ -21,19 +21,13 @@ impl FileWatch {
         if crate::simulation::os().is_some() {
             return Err(io::ErrorKind::Unsupported.into());
         }
-        Ok(Self(inotify::init(
-            CreateFlags::CLOEXEC | CreateFlags::NONBLOCK,
-        )?))
+        Ok(Self(inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?))
     }
 
     /// Watches a folder, if it exists. Repeated calls have no effect. Files are watched through their folder, because editors replace
     /// the file and Kubernetes replaces a symbolic link next to it.
     pub fn follow(&self, folder: &Path) {
-        let folder = if folder.as_os_str().is_empty() {
-            Path::new(".")
-        } else {
-            folder
-        };
+        let folder = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
         let events = WatchFlags::CLOSE_WRITE
             | WatchFlags::CREATE
             | WatchFlags::DELETE

@@ -103,18 +103,10 @@ pub fn stamp(file: &Path) -> Option<FileStamp> {
     let about = fs::metadata(file).ok()?;
     let nanos = |seconds: i64, nanos: i64| i128::from(seconds) * 1_000_000_000 + i128::from(nanos);
     let changed = nanos(about.ctime(), about.ctime_nsec());
-    let now = SystemTime::now()
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .ok()?;
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).ok()?;
     let is_fresh = changed + FRESH.as_nanos() as i128 > now.as_nanos() as i128;
     (!is_fresh).then(|| {
         let modified = nanos(about.mtime(), about.mtime_nsec());
-        [
-            about.dev().into(),
-            about.ino().into(),
-            about.size().into(),
-            modified,
-            changed,
-        ]
+        [about.dev().into(), about.ino().into(), about.size().into(), modified, changed]
     })
 }

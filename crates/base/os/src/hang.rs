@@ -79,9 +79,7 @@ impl HangDetector {
     fn activity(&self) -> Activity {
         // A thread that has not begun its work is waiting for a CPU.
         self.status_file.get().map_or(Activity::Runnable, |file| {
-            file.as_deref()
-                .and_then(Activity::read)
-                .unwrap_or(Activity::Unknown)
+            file.as_deref().and_then(Activity::read).unwrap_or(Activity::Unknown)
         })
     }
 }

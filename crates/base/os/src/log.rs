@@ -74,12 +74,7 @@ impl Log {
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub struct LogOptions {
     /// Format of the log
-    #[arg(
-        long = "log.format",
-        value_name = "FORMAT",
-        value_enum,
-        default_value_t
-    )]
+    #[arg(long = "log.format", value_name = "FORMAT", value_enum, default_value_t)]
     format: Format,
 
     /// Minimum severity to log [default: info, or what RUST_LOG says]
@@ -174,14 +169,10 @@ pub fn fatal(text: &str) {
         Format::Logfmt => printable(text) + "\n",
         Format::Journal => {
             let lines = printable(text);
-            let lines = lines
-                .lines()
-                .map(|line| [journal_prefix(Level::ERROR), line, "\n"]);
+            let lines = lines.lines().map(|line| [journal_prefix(Level::ERROR), line, "\n"]);
             lines.flatten().collect()
         }
-        Format::Json => LogLine::new(log.format, Level::ERROR)
-            .message(text)
-            .finish(),
+        Format::Json => LogLine::new(log.format, Level::ERROR).message(text).finish(),
     });
 }
 

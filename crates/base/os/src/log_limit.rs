@@ -29,11 +29,7 @@ impl<K: PartialEq> LogLimit<K> {
     /// one, including this time.
     pub fn count(&mut self, kind: K, now: Moment) -> Option<u64> {
         let Some(known) = self.0.iter_mut().find(|known| known.kind == kind) else {
-            self.0.push(LimitEntry {
-                kind,
-                logged_at: now,
-                since: 0,
-            });
+            self.0.push(LimitEntry { kind, logged_at: now, since: 0 });
             return Some(1);
         };
         known.since += 1;
@@ -53,21 +49,11 @@ mod tests {
     fn first_message_is_immediate_then_one_a_minute() {
         let mut log_limit = LogLimit::default();
         assert_eq!(log_limit.count("full", Moment(5)), Some(1));
-        assert_eq!(
-            log_limit.count("no route", Moment(6)),
-            Some(1),
-            "another kind"
-        );
+        assert_eq!(log_limit.count("no route", Moment(6)), Some(1), "another kind");
         for i in 0..10 {
             assert_eq!(log_limit.count("full", Moment(10 + i)), None);
         }
-        assert_eq!(
-            log_limit.count("full", Moment(nanos(MESSAGE_INTERVAL) + 5)),
-            Some(11)
-        );
-        assert_eq!(
-            log_limit.count("full", Moment(nanos(MESSAGE_INTERVAL) + 6)),
-            None
-        );
+        assert_eq!(log_limit.count("full", Moment(nanos(MESSAGE_INTERVAL) + 5)), Some(11));
+        assert_eq!(log_limit.count("full", Moment(nanos(MESSAGE_INTERVAL) + 6)), None);
     }
 }

@@ -55,10 +55,7 @@ pub fn available() -> Option<u64> {
 
 /// Returns how much address space this process can still reserve, bytes; `None` if there is no limit.
 pub fn reservable() -> Option<u64> {
-    address_space_headroom()
-        .into_iter()
-        .chain(commit_headroom())
-        .min()
+    address_space_headroom().into_iter().chain(commit_headroom()).min()
 }
 
 /// With `vm.overcommit_memory=2`, reserved address space counts as memory.
@@ -66,10 +63,7 @@ fn commit_headroom() -> Option<u64> {
     let mode = fs::read_to_string("/proc/sys/vm/overcommit_memory").ok();
     mode.filter(|mode| mode.trim() == "2")?;
     let memory = fs::read_to_string("/proc/meminfo").ok()?;
-    let (limit, used) = (
-        field(&memory, "CommitLimit:")?,
-        field(&memory, "Committed_AS:")?,
-    );
+    let (limit, used) = (field(&memory, "CommitLimit:")?, field(&memory, "Committed_AS:")?);
     Some(limit.saturating_sub(used) << 10)
 }
 

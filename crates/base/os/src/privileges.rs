@@ -44,11 +44,7 @@ fn restrict(readable: &[PathBuf]) -> Result<RulesetStatus, RulesetError> {
 /// Gives up all capabilities of the calling thread.
 pub fn drop_capabilities() {
     let none = CapabilitySet::empty();
-    let sets = CapabilitySets {
-        effective: none,
-        permitted: none,
-        inheritable: none,
-    };
+    let sets = CapabilitySets { effective: none, permitted: none, inheritable: none };
     let _ = set_capabilities(None, sets);
 }
 

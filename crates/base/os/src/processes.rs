@@ -75,9 +75,7 @@ pub fn kill_all(leader: Pid) {
     let mut killed = HashSet::new();
     loop {
         // The children of killed processes become the leader's, and are found in the next round.
-        let found: Vec<Pid> = descendants(leader)
-            .filter(|&pid| killed.insert(pid))
-            .collect();
+        let found: Vec<Pid> = descendants(leader).filter(|&pid| killed.insert(pid)).collect();
         if found.is_empty() {
             break;
         }

@@ -19,10 +19,7 @@ pub fn refuse(error: &anyhow::Error) -> ExitCode {
 /// Creates a runtime that uses only the calling thread.
 pub fn runtime() -> anyhow::Result<Runtime> {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
-    runtime
-        .enable_all()
-        .build()
-        .context("starting the event loop")
+    runtime.enable_all().build().context("starting the event loop")
 }
 
 /// Returns a channel that gets a message for each SIGTERM or SIGINT.

@@ -60,15 +60,8 @@ pub fn os() -> Option<Rc<dyn SimulatedOs>> {
 #[inline]
 pub fn device<T: Any + Clone>() -> Option<T> {
     let os = os()?;
-    let device = os
-        .devices()
-        .iter()
-        .find_map(|device| device.downcast_ref::<T>());
-    Some(
-        device
-            .expect("a simulation never uses a real device")
-            .clone(),
-    )
+    let device = os.devices().iter().find_map(|device| device.downcast_ref::<T>());
+    Some(device.expect("a simulation never uses a real device").clone())
 }
 
 /// Runs `work` in a simulated system.

@@ -62,11 +62,7 @@ pub struct Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let verb = if self.has_panicked {
-            "panicked"
-        } else {
-            "stalled"
-        };
+        let verb = if self.has_panicked { "panicked" } else { "stalled" };
         write!(f, "thread {} has {verb}", self.name)
     }
 }
@@ -256,10 +252,7 @@ mod tests {
         };
         let thread = spawn("slow", Duty::Auxiliary, run).unwrap();
         let later = clock::monotonic() + STALL;
-        assert_eq!(
-            failure_of("slow", later).unwrap(),
-            "thread slow has stalled"
-        );
+        assert_eq!(failure_of("slow", later).unwrap(), "thread slow has stalled");
         wake.send(()).unwrap();
         confirmed.recv().unwrap();
         assert_eq!(failure_of("slow", later), None);

@@ -71,10 +71,8 @@ fn utf8(bytes: &[u8]) -> Result<&str, DecodeError> {
 }
 
 fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, DecodeError> {
-    let invalid_after = |text: &str| DecodeError {
-        line: text.split('\n').count(),
-        encoding: "UTF-16",
-    };
+    let invalid_after =
+        |text: &str| DecodeError { line: text.split('\n').count(), encoding: "UTF-16" };
     let (pairs, rest) = bytes.as_chunks::<2>();
     let mut text = String::with_capacity(pairs.len());
     for decoded in char::decode_utf16(pairs.iter().copied().map(unit)) {
@@ -84,11 +82,7 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, DecodeError> 
             Ok(character) => text.push(character),
         }
     }
-    if rest.is_empty() {
-        Ok(text)
-    } else {
-        Err(invalid_after(&text))
-    }
+    if rest.is_empty() { Ok(text) } else { Err(invalid_after(&text)) }
 }
 
 fn push_with_plain_spaces(plain: &mut String, line: &str) {
@@ -169,10 +163,7 @@ mod tests {
     #[test]
     fn other_encodings_are_refused_with_the_line() {
         let error = |bytes: &[u8]| decode(bytes).unwrap_err().to_string();
-        assert_eq!(
-            error(b"a\nZ\xfcrich"),
-            "line 2 is not valid UTF-8: save the file as UTF-8"
-        );
+        assert_eq!(error(b"a\nZ\xfcrich"), "line 2 is not valid UTF-8: save the file as UTF-8");
         assert!(error(b"\xff\xfea\0\n\0b").starts_with("line 2 is not valid UTF-16"));
         assert!(error(b"\xff\xfe\0\0a\0\0\0").starts_with("line 1 is not valid UTF-16"));
     }

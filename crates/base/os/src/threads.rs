@@ -177,10 +177,7 @@ impl CpuPin {
     pub fn here() -> io::Result<Self> {
         let former = sched_getaffinity(None)?;
         bind(sched_getcpu() as u32)?;
-        Ok(Self {
-            former,
-            _not_send: PhantomData,
-        })
+        Ok(Self { former, _not_send: PhantomData })
     }
 }
 

@@ -12,12 +12,7 @@ use std::{
 /// # Errors
 /// If the disk is full or fails.
 pub fn append_whole(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let mut file = File::options()
-        .create(true)
-        .append(true)
-        .mode(0o600)
-        .open(path)?;
+    let mut file = File::options().create(true).append(true).mode(0o600).open(path)?;
     let length = file.metadata()?.len();
-    file.write_all(bytes)
-        .inspect_err(|_| drop(file.set_len(length)))
+    file.write_all(bytes).inspect_err(|_| drop(file.set_len(length)))
 }

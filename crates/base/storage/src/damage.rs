@@ -40,10 +40,7 @@ impl Damage {
     pub fn describe<'a>(all: impl IntoIterator<Item = &'a Self>) -> Option<String> {
         let mut files: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for damage in all {
-            files
-                .entry(damage.content)
-                .or_default()
-                .insert(&damage.file);
+            files.entry(damage.content).or_default().insert(&damage.file);
         }
         let sentences = files.into_iter().filter_map(|(content, files)| {
             let first = files.first()?.display();

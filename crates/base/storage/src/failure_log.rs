@@ -27,19 +27,12 @@ pub struct FailureLog {
 impl FailureLog {
     /// Creates the log of a writer that has not failed yet.
     pub const fn new(messages: &'static Messages) -> Self {
-        Self {
-            messages,
-            is_failing: AtomicBool::new(false),
-        }
+        Self { messages, is_failing: AtomicBool::new(false) }
     }
 
     /// Logs the result of a write to `path` if it is the first failure, or the first success after a failure.
     pub fn record(&self, path: &Path, result: &io::Result<()>) {
-        let Messages {
-            failure,
-            advice,
-            recovery,
-        } = self.messages;
+        let Messages { failure, advice, recovery } = self.messages;
         let path = path.display();
         match (result, self.is_failing.swap(result.is_err(), Relaxed)) {
             (Err(error), false) => tracing::warn!(%path, "{failure} {path}: {error}; {advice}"),

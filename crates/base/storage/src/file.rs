@@ -102,10 +102,7 @@ impl SavedFile {
         if found == self.format {
             Ok(())
         } else {
-            Err(ReadError::Format {
-                found,
-                expected: self.format,
-            })
+            Err(ReadError::Format { found, expected: self.format })
         }
     }
 
@@ -245,11 +242,8 @@ mod tests {
     async fn file_is_private_and_is_set_aside_if_its_format_differs() {
         let storage = tempfile::tempdir().unwrap();
         let folder = storage.path().join("new");
-        let read = || {
-            FILE.read_in_time(&folder, |json| {
-                FILE.parse_json(&json, |pair: &[u32; 2]| pair[0])
-            })
-        };
+        let read =
+            || FILE.read_in_time(&folder, |json| FILE.parse_json(&json, |pair: &[u32; 2]| pair[0]));
         assert_eq!(read().await, None);
         FILE.replace_json(&folder, &[2, 7]).unwrap();
         assert_eq!(read().await, Some([2, 7]));

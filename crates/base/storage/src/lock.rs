@@ -27,10 +27,7 @@ pub struct FolderInUse {
 pub async fn lock_folder(folder: &Path) -> Result<(), FolderInUse> {
     let owned_folder = folder.to_owned();
     match disk::with_timeout(move || lock(&owned_folder)).await {
-        Ok(Some(process)) => Err(FolderInUse {
-            process,
-            folder: folder.to_owned(),
-        }),
+        Ok(Some(process)) => Err(FolderInUse { process, folder: folder.to_owned() }),
         // A disk that fails or hangs must not keep the monitor from starting.
         Ok(None) | Err(_) => Ok(()),
     }
@@ -71,10 +68,7 @@ mod tests {
         let storage = folder.path().join("heartprobe");
         lock_folder(&storage).await.unwrap();
         let refused = lock_folder(&storage).await.unwrap_err().to_string();
-        let expected = format!(
-            "another monitor (process {}) keeps its state in ",
-            process::id()
-        );
+        let expected = format!("another monitor (process {}) keeps its state in ", process::id());
         assert!(refused.contains(&expected), "{refused}");
         lock_folder(folder.path()).await.unwrap();
     }

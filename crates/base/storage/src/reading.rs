@@ -54,11 +54,7 @@ impl<T> Reading<T> {
                 tracing::warn!(%path, "still reading {path}: it is not replaced until the disk answers");
             }
         }
-        Self {
-            paths,
-            progress,
-            began,
-        }
+        Self { paths, progress, began }
     }
 
     /// Returns whether the result has yet to be taken in.

@@ -83,12 +83,7 @@ impl Supplement {
     /// Returns the writer for a `base` that has just been saved. No earlier version of the base may
     /// have had that number.
     pub fn writer(&self, folder: &Path, base: u64) -> SupplementWriter {
-        SupplementWriter {
-            paths: self.paths(folder),
-            base,
-            count: 0,
-            began: Instant::now(),
-        }
+        SupplementWriter { paths: self.paths(folder), base, count: 0, began: Instant::now() }
     }
 
     /// Removes both files after the last base of a run. If they stay, they are ignored.
@@ -146,10 +141,7 @@ impl SupplementWriter {
 mod tests {
     use super::*;
 
-    const NOTES: Supplement = Supplement {
-        name: "notes",
-        most_bytes: 100,
-    };
+    const NOTES: Supplement = Supplement { name: "notes", most_bytes: 100 };
 
     fn write(writer: &mut SupplementWriter, text: &str) -> io::Result<()> {
         writer.write(&|file| file.write_all(text.as_bytes()))

@@ -41,9 +41,7 @@ pub(crate) fn release(path: &Path) {
 pub fn late_in(folder: &Path) -> Option<PathBuf> {
     let unread = unread();
     let late = unread.iter().filter(|(_, reason)| **reason == Reason::Late);
-    late.map(|(path, _)| path)
-        .find(|path| path.starts_with(folder))
-        .cloned()
+    late.map(|(path, _)| path).find(|path| path.starts_with(folder)).cloned()
 }
 
 /// Renames a file that cannot be used, and returns its new name.
@@ -67,9 +65,9 @@ pub fn check(file: &Path) -> io::Result<()> {
     };
     match reason {
         None => Ok(()),
-        Some(Reason::Late) => Err(io::Error::other(
-            "the disk has not yet returned what the last run saved there",
-        )),
+        Some(Reason::Late) => {
+            Err(io::Error::other("the disk has not yet returned what the last run saved there"))
+        }
         Some(Reason::Failed) => match files::set_aside(file) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => {

@@ -66,9 +66,7 @@ pub fn local_zone() -> Option<String> {
     zone_text(&zone).or_else(|| {
         // A copy of a zone file, as in containers, has no name.
         let file = variable.as_deref().unwrap_or("/etc/localtime");
-        zone_text(&current_rule(
-            &fs::read(file.trim_start_matches(':')).ok()?,
-        )?)
+        zone_text(&current_rule(&fs::read(file.trim_start_matches(':')).ok()?)?)
     })
 }
 
@@ -94,11 +92,8 @@ pub fn zone_name(zone: &TimeZone) -> String {
 }
 
 fn zoned(time: u64, zone: &TimeZone) -> ZonedDateTime {
-    let time = i64::try_from(time)
-        .ok()
-        .and_then(|time| Timestamp::from_millisecond(time).ok());
-    time.unwrap_or(Timestamp::MAX)
-        .to_zoned_datetime(zone.clone())
+    let time = i64::try_from(time).ok().and_then(|time| Timestamp::from_millisecond(time).ok());
+    time.unwrap_or(Timestamp::MAX).to_zoned_datetime(zone.clone())
 }
 
 fn millis(time: &ZonedDateTime) -> u64 {
@@ -152,31 +147,21 @@ impl Recurrence {
                 "wrong number of fields"
             })
         })?;
-        let recurrence = Self {
-            text: text.clone(),
-            cron: cron.into(),
-            zone,
-        };
-        recurrence
-            .after(0)
-            .ok_or_else(|| invalid("it never matches"))?;
+        let recurrence = Self { text: text.clone(), cron: cron.into(), zone };
+        recurrence.after(0).ok_or_else(|| invalid("it never matches"))?;
         Ok(recurrence)
     }
 
     /// Formats the next three matches after `now` for display.
     pub fn next_times(&self, now: u64) -> String {
         let times = std::iter::successors(self.after(now), |&time| self.after(time));
-        let times = times
-            .take(3)
-            .map(|time| format(time, self.zone(), "%a %Y-%m-%d %H:%M %Z"));
+        let times = times.take(3).map(|time| format(time, self.zone(), "%a %Y-%m-%d %H:%M %Z"));
         times.collect::<Vec<_>>().join(", ")
     }
 
     /// Returns the first match after a time.
     pub fn after(&self, time: u64) -> Option<u64> {
-        let next = self
-            .cron
-            .find_next_occurrence(&zoned(time - time % 1_000, &self.zone), false);
+        let next = self.cron.find_next_occurrence(&zoned(time - time % 1_000, &self.zone), false);
         next.ok().as_ref().map(millis)
     }
 
@@ -200,17 +185,14 @@ impl Recurrence {
 /// wildcards; croner's defaults differ.
 fn parser(text: &str) -> CronParser {
     let parser = CronParser::builder().year(Year::Disallowed);
-    let is_wildcard: Vec<_> = text
-        .split(' ')
-        .map(|field| field.starts_with(['*', '?']))
-        .collect();
+    let is_wildcard: Vec<_> = text.split(' ').map(|field| field.starts_with(['*', '?'])).collect();
     match &is_wildcard[..] {
-        [time @ .., day, _month, weekday] if !time.contains(&true) => parser
-            .dom_and_dow(*day || *weekday)
-            .fixed_time_rule(FixedTimeRule::All),
-        [.., day, _month, weekday] => parser
-            .dom_and_dow(*day || *weekday)
-            .fixed_time_rule(FixedTimeRule::NoWildcard),
+        [time @ .., day, _month, weekday] if !time.contains(&true) => {
+            parser.dom_and_dow(*day || *weekday).fixed_time_rule(FixedTimeRule::All)
+        }
+        [.., day, _month, weekday] => {
+            parser.dom_and_dow(*day || *weekday).fixed_time_rule(FixedTimeRule::NoWildcard)
+        }
         _nickname => parser.fixed_time_rule(FixedTimeRule::NoWildcard),
     }
     .build()
@@ -245,77 +227,26 @@ mod tests {
         let recurrence = Recurrence::parse(cron, berlin()).unwrap();
         let first = recurrence.after(after.parse::<Timestamp>().unwrap().as_millisecond() as u64);
         let times = std::iter::successors(first, |&time| recurrence.after(time)).take(3);
-        times
-            .map(|time| format(time, &berlin(), "%d %H:%M %Z"))
-            .collect::<Vec<_>>()
-            .join(", ")
+        times.map(|time| format(time, &berlin(), "%d %H:%M %Z")).collect::<Vec<_>>().join(", ")
     }
 
     #[test]
     fn daylight_saving_is_handled_as_by_cron() {
         let (spring, autumn) = ("2026-03-29T00:00:00Z", "2026-10-24T23:59:00Z");
         for (cron, after, expected) in [
-            (
-                "30 2 * * *",
-                spring,
-                "29 03:00 CEST, 30 02:30 CEST, 31 02:30 CEST",
-            ),
-            (
-                "30 2,14 * * *",
-                spring,
-                "29 03:00 CEST, 29 14:30 CEST, 30 02:30 CEST",
-            ),
-            (
-                "30 * * * *",
-                spring,
-                "29 01:30 CET, 29 03:30 CEST, 29 04:30 CEST",
-            ),
-            (
-                "30 2 * * *",
-                autumn,
-                "25 02:30 CEST, 26 02:30 CET, 27 02:30 CET",
-            ),
-            (
-                "30 * * * *",
-                autumn,
-                "25 02:30 CEST, 25 02:30 CET, 25 03:30 CET",
-            ),
+            ("30 2 * * *", spring, "29 03:00 CEST, 30 02:30 CEST, 31 02:30 CEST"),
+            ("30 2,14 * * *", spring, "29 03:00 CEST, 29 14:30 CEST, 30 02:30 CEST"),
+            ("30 * * * *", spring, "29 01:30 CET, 29 03:30 CEST, 29 04:30 CEST"),
+            ("30 2 * * *", autumn, "25 02:30 CEST, 26 02:30 CET, 27 02:30 CET"),
+            ("30 * * * *", autumn, "25 02:30 CEST, 25 02:30 CET, 25 03:30 CET"),
             // Only a leading `*` makes a field follow the clock.
-            (
-                "0 0-23/2 * * *",
-                autumn,
-                "25 02:00 CEST, 25 04:00 CET, 25 06:00 CET",
-            ),
-            (
-                "0 */2 * * *",
-                autumn,
-                "25 02:00 CEST, 25 02:00 CET, 25 04:00 CET",
-            ),
-            (
-                "0 0-23/2 * * *",
-                spring,
-                "29 03:00 CEST, 29 04:00 CEST, 29 06:00 CEST",
-            ),
-            (
-                "0 */2 * * *",
-                spring,
-                "29 04:00 CEST, 29 06:00 CEST, 29 08:00 CEST",
-            ),
-            (
-                "0-59/30 2 * * *",
-                autumn,
-                "25 02:00 CEST, 25 02:30 CEST, 26 02:00 CET",
-            ),
-            (
-                "*/30 2 * * *",
-                autumn,
-                "25 02:00 CEST, 25 02:30 CEST, 25 02:00 CET",
-            ),
-            (
-                "@hourly",
-                autumn,
-                "25 02:00 CEST, 25 02:00 CET, 25 03:00 CET",
-            ),
+            ("0 0-23/2 * * *", autumn, "25 02:00 CEST, 25 04:00 CET, 25 06:00 CET"),
+            ("0 */2 * * *", autumn, "25 02:00 CEST, 25 02:00 CET, 25 04:00 CET"),
+            ("0 0-23/2 * * *", spring, "29 03:00 CEST, 29 04:00 CEST, 29 06:00 CEST"),
+            ("0 */2 * * *", spring, "29 04:00 CEST, 29 06:00 CEST, 29 08:00 CEST"),
+            ("0-59/30 2 * * *", autumn, "25 02:00 CEST, 25 02:30 CEST, 26 02:00 CET"),
+            ("*/30 2 * * *", autumn, "25 02:00 CEST, 25 02:30 CEST, 25 02:00 CET"),
+            ("@hourly", autumn, "25 02:00 CEST, 25 02:00 CET, 25 03:00 CET"),
         ] {
             assert_eq!(next_three(cron, after), expected, "{cron}");
         }
@@ -336,36 +267,18 @@ mod tests {
             ("0 0 4 */2 * 1", "05 04:00 CET, 19 04:00 CET, 09 04:00 CET"),
             ("0 0 31 * *", "31 00:00 CET, 31 00:00 CEST, 31 00:00 CEST"),
         ] {
-            assert_eq!(
-                next_three(cron, "2026-01-01T12:00:00.5Z"),
-                expected,
-                "{cron}"
-            );
+            assert_eq!(next_three(cron, "2026-01-01T12:00:00.5Z"), expected, "{cron}");
         }
-        for wrong in [
-            "",
-            "@reboot",
-            "0 2 * *",
-            "61 2 * * *",
-            "0 2 30 2 *",
-            "0 2 * * * backup.sh",
-        ] {
+        for wrong in ["", "@reboot", "0 2 * *", "61 2 * * *", "0 2 30 2 *", "0 2 * * * backup.sh"] {
             let error = Recurrence::parse(wrong, TimeZone::UTC).unwrap_err();
-            assert!(
-                error.to_string().starts_with("invalid cron expression"),
-                "{wrong}: {error}"
-            );
+            assert!(error.to_string().starts_with("invalid cron expression"), "{wrong}: {error}");
         }
     }
 
     #[test]
     fn zone_without_a_name_reaches_another_machine() {
         for (posix, text, noon) in [
-            (
-                "CET-1CEST,M3.5.0,M10.5.0/3",
-                "CET-1CEST,M3.5.0,M10.5.0/3",
-                "13:00",
-            ),
+            ("CET-1CEST,M3.5.0,M10.5.0/3", "CET-1CEST,M3.5.0,M10.5.0/3", "13:00"),
             ("IST-5:30", "+05:30", "17:30"),
             ("UTC+1", "-01:00", "11:00"),
             ("UTC0", "UTC", "12:00"),
@@ -373,10 +286,7 @@ mod tests {
             let file = format!("TZif2\0\n\0\n{posix}\n");
             let zone = current_rule(file.as_bytes()).unwrap();
             assert_eq!(zone_text(&zone).as_deref(), Some(text));
-            assert_eq!(
-                format(12 * 3_600_000, &time_zone(Some(text)).unwrap(), "%H:%M"),
-                noon
-            );
+            assert_eq!(format(12 * 3_600_000, &time_zone(Some(text)).unwrap(), "%H:%M"), noon);
         }
         for wrong in ["UTC+1", "CET-1CEST,M13", "+1x"] {
             assert!(time_zone(Some(wrong)).is_err(), "{wrong}");
@@ -386,14 +296,9 @@ mod tests {
     #[test]
     fn month_has_the_hours_of_its_zone() {
         let hours = |text| month(text, &berlin()).map(|time| (time.end - time.start) / 3_600_000);
-        assert_eq!(
-            ["2026-03", "2026-10", "2028-02"].map(hours),
-            [Ok(743), Ok(745), Ok(696)]
-        );
+        assert_eq!(["2026-03", "2026-10", "2028-02"].map(hours), [Ok(743), Ok(745), Ok(696)]);
         assert!(
-            ["2026-13", "2026", "2026-11-01", "9999-12"]
-                .iter()
-                .all(|text| hours(text).is_err())
+            ["2026-13", "2026", "2026-11-01", "9999-12"].iter().all(|text| hours(text).is_err())
         );
     }
 

@@ -18,12 +18,8 @@ pub struct TimeSet {
 impl TimeSet {
     /// Returns the parts of the set that lie within `time`.
     pub fn within(&self, time: Range<u64>) -> impl Iterator<Item = Range<u64>> {
-        let first = self
-            .periods
-            .partition_point(|(period, _)| period.end <= time.start);
-        let parts = self.periods[first..]
-            .iter()
-            .map(move |(period, _)| overlap(period, &time));
+        let first = self.periods.partition_point(|(period, _)| period.end <= time.start);
+        let parts = self.periods[first..].iter().map(move |(period, _)| overlap(period, &time));
         parts.take_while(|part| !part.is_empty())
     }
 
@@ -38,12 +34,10 @@ impl TimeSet {
     /// Returns the length of the parts of `time` that the set covers.
     pub fn length_within(&self, time: &Range<u64>) -> u64 {
         let until = |time: u64| {
-            let count = self
-                .periods
-                .partition_point(|(period, _)| period.start < time);
-            self.periods[..count].last().map_or(0, |(period, before)| {
-                before + period.end.min(time) - period.start
-            })
+            let count = self.periods.partition_point(|(period, _)| period.start < time);
+            self.periods[..count]
+                .last()
+                .map_or(0, |(period, before)| before + period.end.min(time) - period.start)
         };
         until(time.end).saturating_sub(until(time.start))
     }
@@ -52,10 +46,7 @@ impl TimeSet {
 /// Returns the union of periods.
 impl FromIterator<Range<u64>> for TimeSet {
     fn from_iter<T: IntoIterator<Item = Range<u64>>>(all: T) -> Self {
-        let mut all: Vec<_> = all
-            .into_iter()
-            .filter(|period| !period.is_empty())
-            .collect();
+        let mut all: Vec<_> = all.into_iter().filter(|period| !period.is_empty()).collect();
         all.sort_unstable_by_key(|period| period.start);
         let mut periods: Vec<(Range<u64>, u64)> = Vec::new();
         for next in all {

@@ -99,9 +99,8 @@ fn split_port(text: &str) -> Result<(&str, Option<u16>), AddressError> {
 /// Reads a CIDR network.
 fn network(text: &str) -> Result<IpNet, AddressError> {
     let (address, length) = text.split_once('/').unwrap_or((text, ""));
-    let address: IpAddr = address
-        .parse()
-        .map_err(|_| AddressError::NetworkAddress(address.into()))?;
+    let address: IpAddr =
+        address.parse().map_err(|_| AddressError::NetworkAddress(address.into()))?;
     let longest = if address.is_ipv4() { 32 } else { 128 };
     let net = length
         .parse()
@@ -143,9 +142,8 @@ fn name(text: &str) -> Result<&str, AddressError> {
     if let Some(ascii) = ascii_form(bare) {
         return Err(AddressError::Internationalised(text.into(), ascii));
     }
-    if let Some(c) = bare
-        .chars()
-        .find(|&c| !c.is_ascii_alphanumeric() && !matches!(c, '-' | '_' | '.'))
+    if let Some(c) =
+        bare.chars().find(|&c| !c.is_ascii_alphanumeric() && !matches!(c, '-' | '_' | '.'))
     {
         return Err(AddressError::Character(text.into(), c));
     }
@@ -156,10 +154,7 @@ fn name(text: &str) -> Result<&str, AddressError> {
     if last.bytes().all(|c| c.is_ascii_digit()) {
         let numbers: Result<Vec<u8>, _> = text.split('.').map(str::parse).collect();
         if let Ok(&[a, b, c, d]) = numbers.as_deref() {
-            return Err(AddressError::LeadingZeros(
-                text.into(),
-                Ipv4Addr::new(a, b, c, d),
-            ));
+            return Err(AddressError::LeadingZeros(text.into(), Ipv4Addr::new(a, b, c, d)));
         }
         return Err(AddressError::Ipv4(text.into()));
     }

@@ -5,9 +5,7 @@ use std::time::Duration;
 use super::did_you_mean;
 
 /// The units that are suggested; humantime knows more.
-const UNITS: [&str; 10] = [
-    "ms", "s", "m", "h", "us", "sec", "min", "seconds", "minutes", "hours",
-];
+const UNITS: [&str; 10] = ["ms", "s", "m", "h", "us", "sec", "min", "seconds", "minutes", "hours"];
 
 /// Why a text is not a valid duration. The first field of each variant is the text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -40,9 +38,7 @@ impl From<DurationError> for String {
 
 /// Formats a duration in the syntax of the configuration.
 pub fn show(duration: Duration) -> String {
-    humantime::format_duration(duration)
-        .to_string()
-        .replace(' ', "")
+    humantime::format_duration(duration).to_string().replace(' ', "")
 }
 
 /// Formats milliseconds in their largest units, for use in sentences: `20 min`, `3 h 5 min`.
@@ -112,21 +108,12 @@ mod tests {
         let says = |text| parse(text).unwrap_err().to_string();
         assert_eq!(says("5"), r#"missing unit in "5": write 5s or 5ms"#);
         assert_eq!(says("5S"), r#"unknown unit "S" in "5S"; did you mean s?"#);
-        assert_eq!(
-            says("5msc"),
-            r#"unknown unit "msc" in "5msc"; did you mean ms?"#
-        );
+        assert_eq!(says("5msc"), r#"unknown unit "msc" in "5msc"; did you mean ms?"#);
         assert_eq!(
             says("3 parsecs"),
             r#"unknown unit "parsecs" in "3 parsecs"; expected ms, s, m or h"#
         );
-        assert_eq!(
-            says("-5s"),
-            r#"invalid duration "-5s": expected one like 5s, 250ms or 1m30s"#
-        );
-        assert_eq!(
-            says(""),
-            r#"invalid duration "": expected one like 5s, 250ms or 1m30s"#
-        );
+        assert_eq!(says("-5s"), r#"invalid duration "-5s": expected one like 5s, 250ms or 1m30s"#);
+        assert_eq!(says(""), r#"invalid duration "": expected one like 5s, 250ms or 1m30s"#);
     }
 }

@@ -84,10 +84,7 @@ impl HostAddresses {
 
 impl<I: Into<IpAddr>> From<I> for HostAddresses {
     fn from(ip: I) -> Self {
-        Self {
-            usual: ip.into(),
-            other: None,
-        }
+        Self { usual: ip.into(), other: None }
     }
 }
 
@@ -100,9 +97,7 @@ mod tests {
         let [v4, v6]: [IpAddr; 2] = ["192.0.2.1", "2001:db8::1"].map(|ip| ip.parse().unwrap());
         let chosen = |usual, other| -> Vec<_> {
             let families = AddressFamily::WORDS.iter();
-            families
-                .map(|&(_, family)| HostAddresses { usual, other }.of(family))
-                .collect()
+            families.map(|&(_, family)| HostAddresses { usual, other }.of(family)).collect()
         };
         assert_eq!(chosen(v4, Some(v6)), [v4, v4, v6, v6].map(Some));
         assert_eq!(chosen(v4, None), [Some(v4), Some(v4), None, Some(v4)]);

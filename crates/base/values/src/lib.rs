@@ -71,15 +71,8 @@ mod tests {
         assert_eq!(printable("grün \"web\""), "grün \"web\"");
         assert_eq!(printable("a\n\u{1b}[2J\u{9b}"), "a\\n\\u{1b}[2J\\u{9b}");
         assert_eq!(printable("a\u{202e}b\u{200b}"), "a\\u{202e}b\\u{200b}");
-        for words in [
-            "भारत",
-            "می\u{200c}خواهم",
-            "ישראל",
-            "서울",
-            "ไทย",
-            "e\u{301}",
-            "⚠\u{fe0f}",
-        ] {
+        for words in ["भारत", "می\u{200c}خواهم", "ישראל", "서울", "ไทย", "e\u{301}", "⚠\u{fe0f}"]
+        {
             assert_eq!(printable(words), words);
         }
     }

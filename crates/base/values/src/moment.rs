@@ -61,9 +61,7 @@ pub fn parse(text: &str, now: SystemTime) -> Result<SystemTime, MomentError> {
         return Ok(UNIX_EPOCH + Duration::try_from(since_epoch(&date)).unwrap_or_default());
     }
     if duration::warning(text).is_some() {
-        return Err(MomentError::Duration(
-            duration::DurationError::AmbiguousUnit(text.into()),
-        ));
+        return Err(MomentError::Duration(duration::DurationError::AmbiguousUnit(text.into())));
     }
     let ago = duration::parse(text).map_err(MomentError::Duration)?;
     let moment = now.checked_sub(ago);
@@ -76,10 +74,7 @@ pub fn parse_future(text: &str, now: SystemTime) -> Result<SystemTime, MomentErr
         return Ok(time + DAY);
     }
     let moment = parse(text, now)?;
-    let ahead = now
-        .duration_since(moment)
-        .ok()
-        .filter(|_| parse_date(text) == Ok(None));
+    let ahead = now.duration_since(moment).ok().filter(|_| parse_date(text) == Ok(None));
     ahead
         .map_or(Some(moment), |ahead| now.checked_add(ahead))
         .ok_or_else(|| MomentError::TooLate(text.into()))
@@ -169,9 +164,7 @@ fn last_time_of_day(text: &str, now: SystemTime) -> Option<SystemTime> {
     let first = format!("1970-01-01T{}", join_offset(text));
     let first = parse_date(&first).ok()??;
     // `2026-01` would be 20:26 at an offset of one hour.
-    first
-        .offset()
-        .filter(|_| text.trim().find(':') == Some(2))?;
+    first.offset().filter(|_| text.trim().find(':') == Some(2))?;
     let now = now.duration_since(UNIX_EPOCH).ok()?.as_secs();
     let ago =
         (now.cast_signed() - since_epoch(&first).as_secs()).rem_euclid(DAY.as_secs().cast_signed());
@@ -185,8 +178,7 @@ fn since_epoch(date: &Pieces<'_>) -> SignedDuration {
 }
 
 fn wall_time(date: &Pieces<'_>) -> DateTime {
-    date.date()
-        .to_datetime(date.time().unwrap_or(Time::midnight()))
+    date.date().to_datetime(date.time().unwrap_or(Time::midnight()))
 }
 
 #[cfg(test)]
@@ -232,10 +224,7 @@ mod tests {
             "2026-01-31T22:00Z +0100",
             "25.12.2026",
         ] {
-            assert!(
-                at(text).unwrap_err().to_string().contains("RFC 3339"),
-                "{text}"
-            );
+            assert!(at(text).unwrap_err().to_string().contains("RFC 3339"), "{text}");
         }
         assert!(at("500000000000years").is_err());
     }

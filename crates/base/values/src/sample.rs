@@ -33,11 +33,7 @@ impl<'a> Sample<'a> {
             rest = rest.strip_prefix('}')?;
         }
         let value = rest.strip_prefix(' ')?.split(' ').next()?.parse().ok()?;
-        Some(Self {
-            name,
-            labels,
-            value,
-        })
+        Some(Self { name, labels, value })
     }
 
     /// Returns the value of a label.

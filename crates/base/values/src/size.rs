@@ -1,11 +1,7 @@
 //! Sizes as people write them: `100MB`. As with Prometheus, the units are powers of 1,024.
 
-const UNITS: [(&str, u64); 4] = [
-    ("KB", 1 << 10),
-    ("MB", 1 << 20),
-    ("GB", 1 << 30),
-    ("TB", 1 << 40),
-];
+const UNITS: [(&str, u64); 4] =
+    [("KB", 1 << 10), ("MB", 1 << 20), ("GB", 1 << 30), ("TB", 1 << 40)];
 
 /// A text that is not a valid size.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

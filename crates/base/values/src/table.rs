@@ -32,9 +32,8 @@ fn write_cells(
 ) -> fmt::Result {
     let rows = || cells.chunks(columns);
     let width = |column: usize| rows().map(|row| row[column].chars().count()).max();
-    let widths: Vec<_> = (0..columns)
-        .map(|column| width(column).unwrap_or(0).min(WIDEST))
-        .collect();
+    let widths: Vec<_> =
+        (0..columns).map(|column| width(column).unwrap_or(0).min(WIDEST)).collect();
     for row in rows() {
         let cells = row.iter().zip(&widths).enumerate();
         let cells = cells.map(|(column, (cell, width))| {

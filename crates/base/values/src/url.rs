@@ -60,11 +60,7 @@ fn parse_rest(is_https: bool, rest: &str) -> Result<ProbeUrl<'_>, UrlError> {
         _ => Some(Cow::Borrowed(path)),
     };
     path.as_deref().map(check_path).transpose()?;
-    Ok(ProbeUrl {
-        is_https,
-        address,
-        path,
-    })
+    Ok(ProbeUrl { is_https, address, path })
 }
 
 /// Checks that a path, with its query if any, is valid in an HTTP request line.
@@ -86,12 +82,7 @@ mod tests {
     fn url_has_scheme_port_and_path() {
         for (text, is_https, port, path) in [
             ("http://a.example", false, None, None),
-            (
-                "HTTPS://a.example:8443/a/b?c=d#e",
-                true,
-                Some(8443),
-                Some("/a/b?c=d"),
-            ),
+            ("HTTPS://a.example:8443/a/b?c=d#e", true, Some(8443), Some("/a/b?c=d")),
             ("http://[2001:db8::1]?a@b", false, None, Some("/?a@b")),
         ] {
             let url = parse(text).unwrap().unwrap();
@@ -100,10 +91,7 @@ mod tests {
                 (is_https, port, path)
             );
         }
-        assert_eq!(
-            [parse("a.example:80"), parse("ftp://a.example")],
-            [None, None]
-        );
+        assert_eq!([parse("a.example:80"), parse("ftp://a.example")], [None, None]);
     }
 
     #[test]

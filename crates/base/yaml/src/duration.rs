@@ -16,9 +16,7 @@ pub fn read(node: &Node, path: &Path<'_>, problems: &Problems) -> Option<Duratio
     if let Some(warning) = warning(text) {
         tracing::warn!("{}: {path}: {warning}", problems.name(node.place));
     }
-    parse(text)
-        .map_err(|what| problems.add(node.place, path, what))
-        .ok()
+    parse(text).map_err(|what| problems.add(node.place, path, what)).ok()
 }
 
 /// Reads a duration that must lie in a range.

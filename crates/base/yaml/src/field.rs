@@ -79,13 +79,7 @@ pub struct Field<'a> {
 impl<'a> Field<'a> {
     /// Returns the field for a whole file.
     pub fn top(node: &'a Node, folder: &'a path::Path, problems: &'a Problems) -> Self {
-        Self {
-            node: Some(node),
-            place: node.place,
-            path: Path::Top,
-            folder,
-            problems,
-        }
+        Self { node: Some(node), place: node.place, path: Path::Top, folder, problems }
     }
 
     /// Returns the value of a key of this mapping. Prefer [`keys!`], which also declares the key.
@@ -171,8 +165,7 @@ impl<'a> Field<'a> {
 
     /// Returns the field if the key is present, and otherwise reports `missing; ADVICE`.
     pub fn required(&self, advice: &str) -> Option<&Self> {
-        self.given()
-            .or_else(|| self.refuse(format!("missing; {advice}")))
+        self.given().or_else(|| self.refuse(format!("missing; {advice}")))
     }
 
     /// Reports an error.
@@ -221,8 +214,7 @@ impl<'a> Field<'a> {
 
     /// Reads a list, and returns its items as they are written. An absent key is an empty list.
     pub fn nodes(&self) -> &'a [Node] {
-        self.node
-            .map_or(&[], |node| section::list(node, &self.path, self.problems))
+        self.node.map_or(&[], |node| section::list(node, &self.path, self.problems))
     }
 
     /// Reads a list. An absent key is an empty list.
@@ -252,12 +244,7 @@ impl<'a> Field<'a> {
     }
 
     fn child(&self, node: &'a Node, path: Path<'a>) -> Self {
-        Self {
-            node: Some(node),
-            place: node.place,
-            path,
-            ..*self
-        }
+        Self { node: Some(node), place: node.place, path, ..*self }
     }
 
     /// Reads a single value.

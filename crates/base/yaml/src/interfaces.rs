@@ -27,9 +27,7 @@ pub fn read_interface<'a>(field: &Field<'a>) -> Option<&'a str> {
         && name.len() < 16
         && !name.contains(|c: char| c.is_whitespace() || matches!(c, '/' | ':' | '\0'));
     if !is_valid {
-        field.report(format!(
-            "invalid interface name {name:?}; ip link lists the interfaces"
-        ));
+        field.report(format!("invalid interface name {name:?}; ip link lists the interfaces"));
     }
     is_valid.then_some(name)
 }

@@ -18,11 +18,7 @@ type Refusal = (Place, String);
 /// Passes on the items of a list. Returns the document if it is something else.
 pub fn parse_items(text: &str, problems: &Problems, each: &mut dyn FnMut(&Node)) -> Option<Node> {
     let read = check_syntax(text).and_then(|()| {
-        let mut cursor = Cursor {
-            rest: text,
-            place: Place { line: 1, column: 1 },
-            values: 0,
-        };
+        let mut cursor = Cursor { rest: text, place: Place { line: 1, column: 1 }, values: 0 };
         if cursor.peek() != b'[' {
             return cursor.node(0).map(Some);
         }
@@ -42,10 +38,7 @@ pub fn parse_items(text: &str, problems: &Problems, each: &mut dyn FnMut(&Node))
 fn check_syntax(text: &str) -> Result<(), Refusal> {
     let checked = serde_json::from_str::<IgnoredAny>(text);
     checked.map(drop).map_err(|error| {
-        let place = Place {
-            line: error.line() as u32,
-            column: error.column().max(1) as u32,
-        };
+        let place = Place { line: error.line() as u32, column: error.column().max(1) as u32 };
         let message = error.to_string();
         let (message, _) = message.rsplit_once(" at line ").unwrap_or((&message, ""));
         (place, format!("not JSON: {message}"))
@@ -102,18 +95,10 @@ impl Cursor<'_> {
             _ => {
                 let length = self.rest.find([',', ']', '}', '\n']);
                 self.skip_ascii(length.unwrap_or(self.rest.len()));
-                if first == b'n' {
-                    Value::Null
-                } else {
-                    Value::Unquoted
-                }
+                if first == b'n' { Value::Null } else { Value::Unquoted }
             }
         };
-        Ok(Node {
-            place,
-            value,
-            source: 0..0,
-        })
+        Ok(Node { place, value, source: 0..0 })
     }
 
     fn items(&mut self, depth: usize) -> Result<Vec<Node>, Refusal> {
@@ -154,9 +139,7 @@ impl Cursor<'_> {
         self.place.column += quoted.chars().count() as u32;
         // Half a surrogate pair is valid syntax but no character, and stays as it is written.
         let unescaped = has_escapes.then(|| serde_json::from_str(quoted).ok());
-        unescaped
-            .flatten()
-            .unwrap_or_else(|| quoted[1..end].to_owned())
+        unescaped.flatten().unwrap_or_else(|| quoted[1..end].to_owned())
     }
 }
 
@@ -185,20 +168,15 @@ mod tests {
             Value::List(items) => items.iter().map(to_json).collect(),
             Value::Map(entries) => {
                 let entries = entries.iter();
-                entries
-                    .map(|entry| (entry.key.as_str(), to_json(&entry.node)))
-                    .collect()
+                entries.map(|entry| (entry.key.as_str(), to_json(&entry.node))).collect()
             }
         }
     }
 
     fn any_json() -> impl Strategy<Value = Json> {
         let text = r#"[\]\[{}",:\\ \n\x01aü🏔]{0,6}"#;
-        let single = prop_oneof![
-            Just(Json::Null),
-            Just(Json::from(-1.5)),
-            text.prop_map(Json::from)
-        ];
+        let single =
+            prop_oneof![Just(Json::Null), Just(Json::from(-1.5)), text.prop_map(Json::from)];
         single.prop_recursive(3, 20, 4, move |inner| {
             prop_oneof![
                 prop::collection::vec(inner.clone(), 0..4).prop_map(Json::from),
@@ -218,19 +196,15 @@ mod tests {
 
     #[test]
     fn places_count_characters() {
-        let places = items("[\"ü\\\"\", true ,\n\t{}]", |item| {
-            (item.place.line, item.place.column)
-        });
+        let places =
+            items("[\"ü\\\"\", true ,\n\t{}]", |item| (item.place.line, item.place.column));
         assert_eq!(places, Ok(vec![(1, 2), (1, 9), (2, 2)]));
     }
 
     #[test]
     fn duplicate_keys_and_deep_nesting_are_refused() {
         let said = |text: &str| items(text, to_json).unwrap_err();
-        assert_eq!(
-            said(r#"[{"a": 1, "b": 2, "a": 3}]"#),
-            "a:1:19: duplicate key a; remove one"
-        );
+        assert_eq!(said(r#"[{"a": 1, "b": 2, "a": 3}]"#), "a:1:19: duplicate key a; remove one");
         let nested = ["[".repeat(100_000), "]".repeat(100_000)].concat();
         assert_eq!(said(&nested), format!("a:1:66: {TOO_DEEP}"));
     }

@@ -52,10 +52,7 @@ pub fn read(path: &Path) -> Result<Key, KeyError> {
     let bytes = files::read(path, MOST_SECRET_BYTES).map_err(|cause| {
         match parse(path.as_os_str().as_bytes()) {
             Ok(_) => KeyError::NoFile,
-            Err(_) => KeyError::Unreadable {
-                path: path.to_owned(),
-                cause,
-            },
+            Err(_) => KeyError::Unreadable { path: path.to_owned(), cause },
         }
     })?;
     warn_of_readers(path);
@@ -63,10 +60,7 @@ pub fn read(path: &Path) -> Result<Key, KeyError> {
         .map_err(|_| format!("{} bytes that are not text", bytes.len()))
         .and_then(|text| parse(text.trim().as_bytes()))
         .map(Key::from_bytes)
-        .map_err(|found| KeyError::NoKey {
-            path: path.to_owned(),
-            found,
-        })
+        .map_err(|found| KeyError::NoKey { path: path.to_owned(), found })
 }
 
 /// Returns the bytes that 32 hex digits spell, or what is there in their place.
@@ -77,10 +71,7 @@ fn parse(text: &[u8]) -> Result<[u8; 16], String> {
         Ok(pairs) if rest.is_empty() && digits == text.len() => pairs,
         _ if digits == text.len() => return Err(format!("{digits}")),
         _ => {
-            return Err(format!(
-                "{} characters, {digits} of them hex digits",
-                text.len()
-            ));
+            return Err(format!("{} characters, {digits} of them hex digits", text.len()));
         }
     };
     let digit = |c: u8| (c as char).to_digit(16).unwrap_or(0) as u8;
@@ -142,10 +133,7 @@ mod tests {
     fn key_in_place_of_a_file_is_not_repeated() {
         let error = read(Path::new("912dad48feff00112233445566778899")).unwrap_err();
         let told = format!("{error} {error:?}");
-        assert!(
-            told.contains("name of a file") && !told.contains("912dad"),
-            "{told}"
-        );
+        assert!(told.contains("name of a file") && !told.contains("912dad"), "{told}");
     }
 
     #[test]

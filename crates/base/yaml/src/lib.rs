@@ -124,15 +124,8 @@ pub fn parse_list(text: &[u8], format: Format, problems: &Problems, each: &mut d
 
 fn decode(bytes: &[u8], problems: &Problems) -> Option<String> {
     let text = text::decode(bytes).map_err(|error| {
-        let place = Place {
-            line: error.line as u32,
-            column: 1,
-        };
-        problems.add(
-            place,
-            Path::Top,
-            "this line is not UTF-8; save the file as UTF-8",
-        );
+        let place = Place { line: error.line as u32, column: 1 };
+        problems.add(place, Path::Top, "this line is not UTF-8; save the file as UTF-8");
     });
     text.ok()
 }
@@ -146,11 +139,7 @@ fn parse_tree(text: &str, problems: &Problems) -> Option<Node> {
 
 /// Passes on the items of a list. Returns the document if it is something else.
 fn parse_items(text: &str, problems: &Problems, each: &mut dyn FnMut(&Node)) -> Option<Node> {
-    let mut items = Items {
-        text,
-        each,
-        is_list: false,
-    };
+    let mut items = Items { text, each, is_list: false };
     let options = options(text, MAX_LIST_VALUES);
     let read = serde_saphyr::with_deserializer_from_str_with_options(text, options, |document| {
         document.deserialize_any(&mut items)
@@ -196,10 +185,7 @@ fn report(error: &serde_saphyr::Error, problems: &Problems) {
 }
 
 fn place(location: serde_saphyr::Location) -> Place {
-    Place {
-        line: location.line() as u32,
-        column: location.column() as u32,
-    }
+    Place { line: location.line() as u32, column: location.column() as u32 }
 }
 
 impl Node {
@@ -239,18 +225,10 @@ impl Node {
 
 impl<'de> Deserialize<'de> for Node {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let Spanned {
-            value,
-            referenced,
-            defined,
-        } = Spanned::<Value>::deserialize(deserializer)?;
+        let Spanned { value, referenced, defined } = Spanned::<Value>::deserialize(deserializer)?;
         let start = defined.span().byte_offset().unwrap_or_default() as usize;
         let len = defined.span().byte_len().unwrap_or_default() as usize;
-        Ok(Self {
-            place: place(referenced),
-            value,
-            source: start..start.saturating_add(len),
-        })
+        Ok(Self { place: place(referenced), value, source: start..start.saturating_add(len) })
     }
 }
 
@@ -349,11 +327,7 @@ impl<'de> Visitor<'de> for AnyValue {
             if count > MAX_VALUES {
                 return Err(A::Error::custom(syntax::TOO_MANY_VALUES));
             }
-            map.push(Entry {
-                place: place(key.referenced),
-                key: key.value,
-                node,
-            });
+            map.push(Entry { place: place(key.referenced), key: key.value, node });
         }
         Ok(Value::Map(map))
     }

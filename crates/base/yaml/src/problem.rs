@@ -119,10 +119,7 @@ impl Problems {
         let colon = if path.is_empty() { "" } else { ": " };
         let earlier = first.map(|first| format!(": already defined at {}", self.name(first)));
         let problem = YamlProblem {
-            message: one_line(&format!(
-                "{path}{colon}{what}{}",
-                earlier.unwrap_or_default()
-            )),
+            message: one_line(&format!("{path}{colon}{what}{}", earlier.unwrap_or_default())),
             what: one_line(&what.to_string()),
             is_duplicate: first.is_some(),
         };

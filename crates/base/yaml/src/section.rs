@@ -75,10 +75,7 @@ pub fn named_values<'a>(
 
 /// Returns the value of one key.
 pub fn get<'a>(entries: &'a [Entry], key: &str) -> Option<&'a Node> {
-    entries
-        .iter()
-        .find(|entry| entry.key == key)
-        .map(|entry| &entry.node)
+    entries.iter().find(|entry| entry.key == key).map(|entry| &entry.node)
 }
 
 /// Returns the items of a list. Null is an empty list.
@@ -99,11 +96,7 @@ pub fn text<'a>(node: &'a Node, path: &Path<'_>, problems: &Problems) -> Option<
     if let Value::Text(text) = &node.value {
         return Some(text);
     }
-    problems.add(
-        node.place,
-        path,
-        format!("expected a single value, found {}", node.kind()),
-    );
+    problems.add(node.place, path, format!("expected a single value, found {}", node.kind()));
     None
 }
 
@@ -128,11 +121,7 @@ fn word_index(node: &Node, path: &Path<'_>, all: &[&str], problems: &Problems) -
         Some(close) => format!("did you mean {close}?"),
         None => format!("expected one of {}", all.join(", ")),
     };
-    problems.add(
-        node.place,
-        path,
-        format!("unknown value {text:?}; {advice}"),
-    );
+    problems.add(node.place, path, format!("unknown value {text:?}; {advice}"));
     None
 }
 
@@ -155,9 +144,7 @@ pub fn number<T: FromStr>(node: &Node, path: &Path<'_>, problems: &Problems) -> 
 /// Returns a whole percentage, from `least` to 100.
 pub fn percent(node: &Node, path: &Path<'_>, least: u8, problems: &Problems) -> Option<u8> {
     let written = text(node, path, problems)?;
-    let share = written
-        .strip_suffix('%')
-        .and_then(|number| number.parse().ok());
+    let share = written.strip_suffix('%').and_then(|number| number.parse().ok());
     let share = share.filter(|share| (least..=100).contains(share));
     if share.is_none() {
         let what = format!(
@@ -181,11 +168,6 @@ pub fn port(node: &Node, path: &Path<'_>, problems: &Problems) -> Option<u16> {
 
 /// Reads `true`, `false`, `on` or `off`. Both spellings are needed, because tools that rewrite YAML turn `on` into `true`.
 pub fn switch(node: &Node, path: &Path<'_>, problems: &Problems) -> Option<bool> {
-    let words = [
-        ("true", true),
-        ("false", false),
-        ("on", true),
-        ("off", false),
-    ];
+    let words = [("true", true), ("false", false), ("on", true), ("off", false)];
     word(node, path, &words, problems)
 }

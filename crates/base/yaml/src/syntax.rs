@@ -22,10 +22,7 @@ pub fn explain(error: &Error) -> String {
         Error::AliasError { error, .. } => return explain(error),
         Error::MultipleDocuments { .. } => "a second document begins here; remove the line ---",
         Error::UnknownAnchor { .. } => "a value that begins with * needs quotes: \"*.example.org\"",
-        Error::Budget {
-            breach: BudgetBreach::Depth { .. },
-            ..
-        } => TOO_DEEP,
+        Error::Budget { breach: BudgetBreach::Depth { .. }, .. } => TOO_DEEP,
         Error::AliasReplayLimitExceeded { .. }
         | Error::Budget {
             breach:
@@ -134,16 +131,9 @@ mod tests {
     #[test]
     fn aliases_that_expand_too_far_are_refused() {
         let level = |n: usize| format!("- &a{} [{}]\n", n + 1, format!("*a{n}, ").repeat(10));
-        let said = says(&format!(
-            "- &a0 x\n{}",
-            (0..12).map(level).collect::<String>()
-        ));
+        let said = says(&format!("- &a0 x\n{}", (0..12).map(level).collect::<String>()));
         assert!(said.ends_with(super::TOO_MANY_COPIES), "{said}");
-        let said = says(&format!(
-            "[&a {}, {}]",
-            "x".repeat(100_000),
-            "*a, ".repeat(1000)
-        ));
+        let said = says(&format!("[&a {}, {}]", "x".repeat(100_000), "*a, ".repeat(1000)));
         assert!(said.ends_with(super::TOO_MANY_COPIES), "{said}");
     }
 }

@@ -48,9 +48,7 @@ fn has_variable(text: &str) -> bool {
     let is_bare = |word: &str| {
         word.strip_prefix('$').is_some_and(|name| {
             name.starts_with(char::is_alphabetic)
-                && name
-                    .chars()
-                    .all(|c| matches!(c, 'A'..='Z' | '0'..='9' | '_'))
+                && name.chars().all(|c| matches!(c, 'A'..='Z' | '0'..='9' | '_'))
         })
     };
     text.contains('$')
@@ -70,8 +68,5 @@ relabel_configs: [{replacement: '${site}'}]";
     find(&top, &Path::Top, &mut |_, path| {
         paths.push(path.to_string());
     });
-    assert_eq!(
-        paths,
-        [0, 1, 2, 3, 4, 5].map(|index| format!("wrong[{index}]"))
-    );
+    assert_eq!(paths, [0, 1, 2, 3, 4, 5].map(|index| format!("wrong[{index}]")));
 }

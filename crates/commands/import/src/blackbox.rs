@@ -21,11 +21,8 @@ use super::{
 pub const USUAL_MODULE: &str = "http_2xx";
 
 /// The probers that have an equivalent.
-const PROBERS: [(&str, Probe); 3] = [
-    ("icmp", Probe::Icmp),
-    ("tcp", Probe::Tcp),
-    ("http", Probe::Http),
-];
+const PROBERS: [(&str, Probe); 3] =
+    [("icmp", Probe::Icmp), ("tcp", Probe::Tcp), ("http", Probe::Http)];
 
 /// The headers of IPv4 and ICMP, bytes.
 const PING_HEADERS: u16 = 28;
@@ -55,18 +52,12 @@ pub fn read(source: &str, file: &Path, problems: &Problems) -> Option<Vec<ProbeM
         return Some(Vec::new());
     }
     let modules = modules.named_values("{icmp: ..}")?;
-    modules
-        .iter()
-        .map(|(_, module)| read_module(module))
-        .collect()
+    modules.iter().map(|(_, module)| read_module(module)).collect()
 }
 
 fn read_module(field: &Field<'_>) -> Option<ProbeModule> {
     field.named_values("{prober: icmp}")?;
-    let mut module = ProbeModule {
-        name: field.name().to_owned(),
-        ..ProbeModule::default()
-    };
+    let mut module = ProbeModule { name: field.name().to_owned(), ..ProbeModule::default() };
     let prober = field.key("prober").text().unwrap_or_default();
     let Some((_, probe)) = PROBERS.into_iter().find(|(name, _)| *name == prober) else {
         module.obstacle = Some(format!("the prober {prober:?}, not icmp, tcp or http"));
@@ -93,10 +84,7 @@ fn read_module(field: &Field<'_>) -> Option<ProbeModule> {
 
 /// Groups the modules that have equal settings, so that each set can become one group. ICMP modules come first.
 pub fn sets(modules: &[ProbeModule]) -> Vec<Vec<&ProbeModule>> {
-    let mut usable: Vec<_> = modules
-        .iter()
-        .filter(|module| module.obstacle.is_none())
-        .collect();
+    let mut usable: Vec<_> = modules.iter().filter(|module| module.obstacle.is_none()).collect();
     usable.sort_by_key(|module| (module.probe != Probe::Icmp, module.settings.clone()));
     let sets = usable.chunk_by(|one, other| one.settings == other.settings);
     sets.map(<[_]>::to_vec).collect()
@@ -114,8 +102,7 @@ impl ProbeModule {
             (_, true) => Some("prefer-ipv6"),
             (_, false) => Some("ipv6"),
         };
-        self.settings
-            .extend(family.map(|family| ("address_family", family.to_owned())));
+        self.settings.extend(family.map(|family| ("address_family", family.to_owned())));
         let mut left_out = ImportedGroup::default();
         // blackbox_exporter forbids fragments only in IPv4.
         let is_ipv4_ping = self.probe == Probe::Icmp && matches!(family, None | Some("ipv4"));
@@ -150,10 +137,8 @@ impl ProbeModule {
                     http.extend(body_matches(patterns, options, &mut left_out));
                 }
                 "tls_config" if self.probe == Probe::Tls => {
-                    self.settings.push((
-                        "tls_config",
-                        copied(key, node, options.folder, &mut left_out),
-                    ));
+                    self.settings
+                        .push(("tls_config", copied(key, node, options.folder, &mut left_out)));
                 }
                 key if is_http && (key == "tls_config" || CREDENTIAL_KEYS.contains(&key)) => {
                     if key == "tls_config" {
@@ -170,8 +155,7 @@ impl ProbeModule {
         }
         if is_http {
             http.extend(self.read_answer(options));
-            self.settings
-                .push(("http", format!("{{{}}}", http.join(", "))));
+            self.settings.push(("http", format!("{{{}}}", http.join(", "))));
         }
         self.notes = left_out.into_notes();
     }
@@ -188,31 +172,21 @@ impl ProbeModule {
             self.obstacle = Some(format!("valid_status_codes: {written}"));
         }
         let follows = switch(options, "no_follow_redirects").map(|stays| !stays);
-        let follows = follows
-            .or(switch(options, "follow_redirects"))
-            .unwrap_or(true);
-        vec![
-            format!("valid_status_codes: {written}"),
-            format!("follow_redirects: {follows}"),
-        ]
+        let follows = follows.or(switch(options, "follow_redirects")).unwrap_or(true);
+        vec![format!("valid_status_codes: {written}"), format!("follow_redirects: {follows}")]
     }
 }
 
 /// Returns the size of the IP packets that must not be fragmented, if `mtu` accepts it.
 fn unfragmented_size(options: &Field<'_>) -> Option<u16> {
-    let payload: u16 = on_one_line(options.key("payload_size").node()?)
-        .parse()
-        .ok()?;
+    let payload: u16 = on_one_line(options.key("payload_size").node()?).parse().ok()?;
     let size = payload.checked_add(PING_HEADERS)?;
     (switch(options, "dont_fragment")? && mtu::SIZES.contains(&size)).then_some(size)
 }
 
 /// Reads a boolean. blackbox_exporter reads YAML 1.1, which has more words for them.
 fn switch(options: &Field<'_>, key: &str) -> Option<bool> {
-    match on_one_line(options.key(key).node()?)
-        .to_lowercase()
-        .as_str()
-    {
+    match on_one_line(options.key(key).node()?).to_lowercase().as_str() {
         "true" | "yes" | "y" | "on" => Some(true),
         "false" | "no" | "n" | "off" => Some(false),
         _ => None,
@@ -241,9 +215,7 @@ fn body_matches(
             }
             _ => "it is no text".to_owned(),
         };
-        left_out.note(format!(
-            "not imported: fail_if_body_not_matches_regexp: {written}: {why}"
-        ));
+        left_out.note(format!("not imported: fail_if_body_not_matches_regexp: {written}: {why}"));
     }
     entry
 }
@@ -254,11 +226,7 @@ mod tests {
 
     fn module(text: &str) -> ProbeModule {
         let file = Path::new("/etc/prometheus/blackbox.yml");
-        let modules = read(
-            &format!("modules: {{a: {text}}}"),
-            file,
-            &Problems::new(file),
-        );
+        let modules = read(&format!("modules: {{a: {text}}}"), file, &Problems::new(file));
         modules.unwrap().remove(0)
     }
 
@@ -266,10 +234,7 @@ mod tests {
     fn protocol_and_fallback_become_the_address_family() {
         for (options, family) in [
             ("preferred_ip_protocol: ip4", None),
-            (
-                "preferred_ip_protocol: ip4, ip_protocol_fallback: false",
-                Some("ipv4"),
-            ),
+            ("preferred_ip_protocol: ip4, ip_protocol_fallback: false", Some("ipv4")),
             ("preferred_ip_protocol: ip6", Some("prefer-ipv6")),
             ("ip_protocol_fallback: false", Some("ipv6")),
             ("ip_protocol_fallback: False", Some("ipv6")),
@@ -292,10 +257,7 @@ mod tests {
             ("payload_size: 1472, dont_fragment: false", None),
             ("payload_size: 64, dont_fragment: true", None),
             ("payload_size: 65535, dont_fragment: true", None),
-            (
-                "payload_size: 1452, dont_fragment: true, preferred_ip_protocol: ip6",
-                None,
-            ),
+            ("payload_size: 1452, dont_fragment: true, preferred_ip_protocol: ip6", None),
         ] {
             let module = module(&format!("{{prober: icmp, icmp: {{{options}}}}}"));
             let setting = module.settings.iter().find(|(key, _)| *key == "mtu");
@@ -312,28 +274,20 @@ mod tests {
         );
         let http = "{headers: {Host: a}, scheme: http, tls_config: {ca_file: /etc/prometheus/ca.pem}, valid_status_codes: [2xx], \
                     follow_redirects: true}";
-        assert_eq!(
-            module.settings,
-            [("probe", "http".to_owned()), ("http", http.to_owned())]
-        );
+        assert_eq!(module.settings, [("probe", "http".to_owned()), ("http", http.to_owned())]);
         assert_eq!(module.notes, ["not imported: min_version: TLS13"]);
     }
 
     #[test]
     fn patterns_that_cannot_be_imported_cost_no_other_setting() {
         let patterns = "fail_if_body_not_matches_regexp: ['a[ab]{400}c', ok, up]";
-        let module = module(&format!(
-            "{{prober: http, http: {{{patterns}, no_follow_redirects: yes}}}}"
-        ));
+        let module =
+            module(&format!("{{prober: http, http: {{{patterns}, no_follow_redirects: yes}}}}"));
         assert_eq!(
             module.settings[1].1,
             "{body_matches: ok, valid_status_codes: [2xx], follow_redirects: false}"
         );
-        let reasons = [
-            "too complex",
-            "128 KiB",
-            "up: body_matches takes one expression",
-        ];
+        let reasons = ["too complex", "128 KiB", "up: body_matches takes one expression"];
         assert_eq!(module.notes.len(), reasons.len());
         for (note, reason) in module.notes.iter().zip(reasons) {
             assert!(note.contains(reason), "{note}");

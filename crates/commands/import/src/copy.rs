@@ -69,12 +69,7 @@ mod tests {
         let list = yaml::parse(list.as_bytes(), &problems).unwrap();
         let mut group = ImportedGroup::new("a");
         assert_eq!(
-            copied(
-                "http_sd_configs",
-                &list,
-                Path::new("/etc/prometheus"),
-                &mut group
-            ),
+            copied("http_sd_configs", &list, Path::new("/etc/prometheus"), &mut group),
             "{url: 'http://a/', basic_auth: {username: ann, password_file: /etc/prometheus/pw}}"
         );
     }

@@ -15,9 +15,7 @@ fn drop_empty_keys(node: &mut Node) {
         Value::Map(entries) => {
             entries.retain(|entry| !matches!(entry.node.value, Value::Null));
             // In a rule, an empty `replacement` differs from none.
-            let others = entries
-                .iter_mut()
-                .filter(|entry| entry.key != "relabel_configs");
+            let others = entries.iter_mut().filter(|entry| entry.key != "relabel_configs");
             others.for_each(|entry| drop_empty_keys(&mut entry.node));
         }
         _ => {}

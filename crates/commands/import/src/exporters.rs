@@ -46,9 +46,7 @@ pub fn name_several(groups: &mut [ImportedGroup]) {
     if hosts.len() < 2 {
         return;
     }
-    let probed = groups
-        .iter_mut()
-        .filter(|group| !group.exporters.is_empty());
+    let probed = groups.iter_mut().filter(|group| !group.exporters.is_empty());
     for (number, group) in probed.enumerate() {
         let exporters = names(group.exporters.iter().cloned(), usize::MAX);
         group.note(format!(

@@ -8,40 +8,23 @@ use regex::{Captures, Regex};
 static FORMATS: LazyLock<[(&str, Regex); 9]> = LazyLock::new(|| {
     [
         ("a Nagios configuration", r"^\s*define\s+\w+\s*\{"),
-        (
-            "an Icinga configuration",
-            r#"^\s*(object|template) \w+ ".*"\s*\{"#,
-        ),
+        ("an Icinga configuration", r#"^\s*(object|template) \w+ ".*"\s*\{"#),
         (
             "an Ansible inventory",
             r"^([^#\n]*[ \t])?ansible_\w+ *[=:]|^\s*\[[\w-]+:(children|vars)\]|^[\w.-]+\[\w+:\w+\]",
         ),
-        (
-            "an SSH configuration",
-            r"(?i)^\s*host .+\s+(hostname|user|port|identityfile) ",
-        ),
+        ("an SSH configuration", r"(?i)^\s*host .+\s+(hostname|user|port|identityfile) "),
         (
             "the output of Nmap",
             r"^(Starting Nmap |Nmap scan report for |Host: \S+ \(.*\)\s+Status: )",
         ),
         ("JSON", r#"\A\s*(\[\s*[{"]|\{\s*")"#),
         ("XML", r"\A\s*<[?!\w]"),
-        (
-            "an INI, TOML or SmokePing file",
-            r#"^\s*[a-z_]+ *= *[\w/"'\[]"#,
-        ),
+        ("an INI, TOML or SmokePing file", r#"^\s*[a-z_]+ *= *[\w/"'\[]"#),
         // Plain items below a title are a typed list as well, and are read correctly.
-        (
-            "YAML",
-            r"^([ \t]*- +|[ \t]+)[a-z_][\w.-]*:( |$)|^[a-z_]\w*: +[\[{]",
-        ),
+        ("YAML", r"^([ \t]*- +|[ \t]+)[a-z_][\w.-]*:( |$)|^[a-z_]\w*: +[\[{]"),
     ]
-    .map(|(name, pattern)| {
-        (
-            name,
-            Regex::new(&format!("(?mR){pattern}")).expect("a valid pattern"),
-        )
-    })
+    .map(|(name, pattern)| (name, Regex::new(&format!("(?mR){pattern}")).expect("a valid pattern")))
 });
 
 /// A quoted cell of a table, which can have any text, and the delimiter before it.
@@ -70,14 +53,8 @@ mod tests {
     #[test]
     fn other_formats_are_named() {
         for (text, expected) in [
-            (
-                "# web\n\ndefine host{\n\taddress\t192.0.2.1\n}",
-                "line 3, this is a Nagios",
-            ),
-            (
-                "object Host \"a\" {\n  address = \"192.0.2.1\"\n}",
-                "Icinga",
-            ),
+            ("# web\n\ndefine host{\n\taddress\t192.0.2.1\n}", "line 3, this is a Nagios"),
+            ("object Host \"a\" {\n  address = \"192.0.2.1\"\n}", "Icinga"),
             ("a ansible_host=192.0.2.1", "Ansible"),
             ("[web]\na\n[all:children]\nweb", "Ansible"),
             ("[web]\nweb[01:20].example.org", "Ansible"),

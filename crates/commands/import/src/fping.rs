@@ -15,9 +15,7 @@ const RANGE_SIGNS: [&str; 5] = ["-", "–", "—", "..", "to"];
 /// Adds the hosts of a list to the group.
 pub fn read(text: &str, group: &mut ImportedGroup) {
     for (number, line) in (1_u64..).zip(text.lines()) {
-        let words = line
-            .split_whitespace()
-            .take_while(|word| !word.starts_with('#'));
+        let words = line.split_whitespace().take_while(|word| !word.starts_with('#'));
         let words: Vec<_> = words.collect();
         let skipped_before = group.skipped_hosts;
         if let Err(what) = read_line(&words, group) {
@@ -76,17 +74,14 @@ fn is_host_address(word: &str) -> bool {
 
 /// Returns whether this word heads a column of hosts.
 pub fn is_heading(word: &str) -> bool {
-    HEADINGS
-        .iter()
-        .any(|heading| word.eq_ignore_ascii_case(heading))
+    HEADINGS.iter().any(|heading| word.eq_ignore_ascii_case(heading))
 }
 
 /// Returns whether the rest of a line is the end of a range: an address, or its last number.
 fn is_range(first: &str, rest: &str) -> bool {
     let is_ip = |word: &str| word.parse::<IpAddr>().is_ok();
-    let last = RANGE_SIGNS
-        .iter()
-        .find_map(|sign| rest.strip_prefix(sign)?.split_whitespace().next());
+    let last =
+        RANGE_SIGNS.iter().find_map(|sign| rest.strip_prefix(sign)?.split_whitespace().next());
     last.is_some_and(|last| is_ip(last) || last.parse::<u8>().is_ok()) && is_ip(first)
 }
 

@@ -41,11 +41,7 @@ impl HostList {
     pub fn parse(bytes: &[u8], file: &Path) -> Result<Self, Errors> {
         if let Some(hosts) = plain_addresses(bytes) {
             let skipped = Vec::new();
-            return Ok(Self {
-                hosts,
-                skipped,
-                skipped_hosts: 0,
-            });
+            return Ok(Self { hosts, skipped, skipped_hosts: 0 });
         }
         let mut group = ImportedGroup::default();
         group.is_verbatim = true;
@@ -59,14 +55,8 @@ impl HostList {
         let hosts = hosts.collect();
         let skipped_hosts = group.skipped_hosts;
         let notes = group.into_notes();
-        let skipped = notes
-            .iter()
-            .filter_map(|note| note.strip_prefix("not imported: "));
-        Ok(Self {
-            hosts,
-            skipped: skipped.map(secrets::hide).collect(),
-            skipped_hosts,
-        })
+        let skipped = notes.iter().filter_map(|note| note.strip_prefix("not imported: "));
+        Ok(Self { hosts, skipped: skipped.map(secrets::hide).collect(), skipped_hosts })
     }
 }
 
@@ -76,10 +66,7 @@ fn plain_addresses(bytes: &[u8]) -> Option<Vec<ListedHost>> {
     let (mut hosts, mut seen) = (Vec::new(), HashSet::default());
     for line in str::from_utf8(bytes).ok()?.trim_ascii().lines() {
         if seen.insert(line.parse::<Ipv4Addr>().ok()?) {
-            hosts.push(ListedHost {
-                address: line.to_owned(),
-                name: None,
-            });
+            hosts.push(ListedHost { address: line.to_owned(), name: None });
         }
     }
     (!hosts.is_empty()).then_some(hosts)
@@ -87,10 +74,7 @@ fn plain_addresses(bytes: &[u8]) -> Option<Vec<ListedHost>> {
 
 /// Adds the hosts of a list or a table to the group.
 pub fn read(text: &str, expected: Expected<'_>, group: &mut ImportedGroup) -> Result<(), String> {
-    match (
-        inventory::read(text, expected, group),
-        foreign::refusal(text),
-    ) {
+    match (inventory::read(text, expected, group), foreign::refusal(text)) {
         // The cells of a table can have any text.
         (Ok(true), _) if matches!(expected, Expected::Table(_)) => {}
         (_, Some(what)) | (Err(what), None) => return Err(what),
@@ -123,10 +107,7 @@ mod tests {
         );
         assert_eq!(hosts(&list), ["db:22", "db:23", "http://a/x", "http://a/X"]);
         let skipped = list.skipped.concat();
-        assert!(
-            skipped.starts_with("line 7: ") && !skipped.contains("hunter2"),
-            "{skipped}"
-        );
+        assert!(skipped.starts_with("line 7: ") && !skipped.contains("hunter2"), "{skipped}");
     }
 
     #[test]
@@ -141,11 +122,7 @@ mod tests {
             "Name,IP,Note\nweb,192.0.2.1/24,\"a \"\"b\"\"\n- owner: ops\"\ndatabase,192.0.2.2/24,\n",
         ] {
             let list = parse(text);
-            assert_eq!(
-                hosts(&list),
-                ["web=192.0.2.1", "database=192.0.2.2"],
-                "{text}"
-            );
+            assert_eq!(hosts(&list), ["web=192.0.2.1", "database=192.0.2.2"], "{text}");
             assert!(list.skipped.is_empty(), "{text}");
         }
         let sites = parse("fra,192.0.2.1\nfra,192.0.2.2\n");
@@ -157,29 +134,17 @@ mod tests {
         for (text, expected) in [
             ("192.0.2.7/24\n192.0.2.008\n192.0.2.10-192.0.2.19\n", 3),
             ("192.0.2.1 - 192.0.2.9\nshop: 192.0.2.20\nweb[1-3]\n", 3),
-            (
-                "IP\n-----\nShops:\n[web]\n192.0.2.1 via 192.0.2.9\n192.0.2.1\n",
-                0,
-            ),
+            ("IP\n-----\nShops:\n[web]\n192.0.2.1 via 192.0.2.9\n192.0.2.1\n", 0),
             ("Name,IP\na,192.0.2.1\nb,192.0.2.300\nc,d,192.0.2.3\n", 2),
             ("192.0.2.1 192.0.2.2\n192.0.2.3 255.255.255.0\n", 1),
-            (
-                "Name,IP\na,192.0.2.1\nName,IP,Console\nb,,192.0.2.2\nc,DHCP,\n",
-                1,
-            ),
+            ("Name,IP\na,192.0.2.1\nName,IP,Console\nb,,192.0.2.2\nc,DHCP,\n", 1),
             ("Name,IP\na,192.0.2.1\nb,\"DHCP, ask Bob\"\n", 0),
             ("Name,IP\na,192.0.2.1\nb,\"192.0.2.2, 192.0.2.3\"\n", 1),
             ("Name,IP\na,192.0.2.1\nb,n.a.\n", 0),
             ("Name,IP\na,192.0.2.1\n192.0.2.2,\n", 1),
-            (
-                "Name,IP,Gateway\na,192.0.2.1,192.0.2.9\nspare,,192.0.2.9\n",
-                0,
-            ),
+            ("Name,IP,Gateway\na,192.0.2.1,192.0.2.9\nspare,,192.0.2.9\n", 0),
             ("Network,10.0.0.0/24\nIP\n10.0.0.1\n", 0),
-            (
-                "As of 1.2.2026\nIP,Name\n192.0.2.1,a\n192.0.2.1/24,b\nn/a,c\n#192.0.2.4,d\n",
-                0,
-            ),
+            ("As of 1.2.2026\nIP,Name\n192.0.2.1,a\n192.0.2.1/24,b\nn/a,c\n#192.0.2.4,d\n", 0),
         ] {
             assert_eq!(parse(text).skipped_hosts, expected, "{text}");
         }
@@ -202,14 +167,8 @@ mod tests {
     #[test]
     fn words_of_other_files_do_not_become_hosts() {
         for (text, cause) in [
-            (
-                "Name,Role\nAP 1,AP\nnode4,Server\n",
-                "no column of addresses",
-            ),
-            (
-                "Name\tRole\nAP 1\tAP\nnode4\tServer\n",
-                "no column of addresses",
-            ),
+            ("Name,Role\nAP 1,AP\nnode4,Server\n", "no column of addresses"),
+            ("Name\tRole\nAP 1\tAP\nnode4\tServer\n", "no column of addresses"),
             ("Rechner;Ort\nAP 1;Bonn\n", "no column of addresses"),
             ("Nmap scan report for 192.0.2.1\nHost is up.\n", "Nmap"),
             ("Host: 192.0.2.1 ()\tStatus: Up\n", "Nmap"),

@@ -46,11 +46,7 @@ fn skip(row: &Row, why: &str, secrets: &[usize], group: &mut ImportedGroup) {
     let shown = 0..secrets.first().copied().unwrap_or(row.cells.len());
     let cells = shown.map(|column| row.cell(column));
     let cells: Vec<_> = cells.filter(|cell| !cell.is_empty()).collect();
-    group.note(format!(
-        "not imported: line {}: {}: {why}",
-        row.line,
-        cells.join(", ")
-    ));
+    group.note(format!("not imported: line {}: {}: {why}", row.line, cells.join(", ")));
 }
 
 /// Adds the hosts of a table to the group. Returns `false`, and adds nothing, if the text has only one column.
@@ -70,14 +66,10 @@ pub fn read(text: &str, expected: Expected<'_>, group: &mut ImportedGroup) -> Re
             }
         }
         let cells = rows.iter_mut().flat_map(|row| &mut row.cells);
-        cells
-            .filter(|cell| is_formula_error(cell))
-            .for_each(String::clear);
+        cells.filter(|cell| is_formula_error(cell)).for_each(String::clear);
         rows.retain(|row| row.filled().next().is_some());
         let tables = tables(&rows, expected);
-        let layouts = tables
-            .iter()
-            .map(|rows| Layout::find(rows, delimiter, expected));
+        let layouts = tables.iter().map(|rows| Layout::find(rows, delimiter, expected));
         let layouts = layouts.collect::<Result<Vec<_>, _>>()?;
         if layouts.iter().all(Option::is_none) {
             if let [only] = &*rows
@@ -86,9 +78,7 @@ pub fn read(text: &str, expected: Expected<'_>, group: &mut ImportedGroup) -> Re
                 return Err("the table has headings, but no rows".to_owned());
             }
             has_headings |= layout::is_headed_table(text, &rows, delimiter);
-            has_columns |= rows
-                .iter()
-                .any(|row| !row.is_comment() && row.cells.len() > 1);
+            has_columns |= rows.iter().any(|row| !row.is_comment() && row.cells.len() > 1);
             continue;
         }
         if let Some(quote) = open_quote {
@@ -140,15 +130,10 @@ fn add_rows(rows: &[Row], layout: &Layout, group: &mut ImportedGroup) {
     let width = rows.iter().map(|row| row.cells.len()).max().unwrap_or(0);
     let (names, secrets) = (label_names(header, width), secret_columns(header));
     if let Some(header) = header {
-        group.note(format!(
-            "addresses are from the column {:?}",
-            header.cell(layout.address)
-        ));
+        group.note(format!("addresses are from the column {:?}", header.cell(layout.address)));
         for &column in &secrets {
             let heading = header.cell(column);
-            group.note(format!(
-                "not imported: the column {heading:?}, because labels are public"
-            ));
+            group.note(format!("not imported: the column {heading:?}, because labels are public"));
         }
     }
     for (index, row) in rows.iter().enumerate() {
@@ -156,10 +141,7 @@ fn add_rows(rows: &[Row], layout: &Layout, group: &mut ImportedGroup) {
             continue;
         }
         let is_title = header.is_some_and(|header| row.line < header.line);
-        let mut extra = row
-            .cells
-            .iter()
-            .skip(header.map_or(width, |header| header.cells.len()));
+        let mut extra = row.cells.iter().skip(header.map_or(width, |header| header.cells.len()));
         let is_too_wide = extra.any(|cell| !cell.is_empty());
         let added = match () {
             () if row.is_comment() => Err("it begins with #".to_owned()),
@@ -170,10 +152,7 @@ fn add_rows(rows: &[Row], layout: &Layout, group: &mut ImportedGroup) {
         if let Err(what) = added {
             let address = row.cell(layout.address);
             if !row.is_comment() && !address.starts_with('#') {
-                match (
-                    is_title || layout::is_no_address(address),
-                    is_title || is_too_wide,
-                ) {
+                match (is_title || layout::is_no_address(address), is_title || is_too_wide) {
                     // The other addresses of a spare row are those of its gateway or console.
                     (true, false) => {
                         let name = layout.name.map(|column| row.cell(column));
@@ -215,25 +194,16 @@ fn add_row(
         .filter(|(column, cell)| is_label(*column) && !cell.is_empty())
         .map(|(column, cell)| (names[column].clone(), cell.clone()))
         .collect();
-    group.try_add(
-        &address,
-        layout.name.map(|column| row.cell(column)),
-        &labels,
-    )
+    group.try_add(&address, layout.name.map(|column| row.cell(column)), &labels)
 }
 
 /// Returns a different label name for each column: `rack_unit` for `Rack unit`, and `column_3` if the heading gives none.
 fn label_names(header: Option<&Row>, width: usize) -> Vec<String> {
     let mut taken = HashSet::new();
     let name = |column: usize| {
-        let heading = header
-            .map_or("", |header| header.cell(column))
-            .to_ascii_lowercase();
+        let heading = header.map_or("", |header| header.cell(column)).to_ascii_lowercase();
         let words = heading.split(|c: char| !c.is_ascii_alphanumeric());
-        let mut name = words
-            .filter(|word| !word.is_empty())
-            .collect::<Vec<_>>()
-            .join("_");
+        let mut name = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join("_");
         if name.is_empty() {
             name = format!("column_{}", column + 1);
         } else if name.starts_with(|c: char| c.is_ascii_digit()) {

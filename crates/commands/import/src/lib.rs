@@ -107,9 +107,9 @@ impl ImportArgs {
     /// Returns the configuration with the problems that it still has, or why valid files give none.
     fn convert(&self) -> Result<Result<(String, Problems), String>, Errors> {
         if self.address_column.is_some() && !matches!(self.from, ImportSource::Csv) {
-            return Ok(Err(
-                "--address-column is only for tables: heartprobe import csv".to_owned(),
-            ));
+            return Ok(
+                Err("--address-column is only for tables: heartprobe import csv".to_owned()),
+            );
         }
         let mut groups = match self.from {
             ImportSource::SmokepingProber => self.read(smokeping_prober::read)?,
@@ -164,18 +164,12 @@ impl ImportArgs {
                 group.name = format!("{name}-{number}");
             }
         }
-        let histogram = matches!(
-            self.from,
-            ImportSource::SmokepingProber | ImportSource::Smokeping
-        );
+        let histogram =
+            matches!(self.from, ImportSource::SmokepingProber | ImportSource::Smokeping);
         let config = stdout::printable(ImportedConfig::new(groups, histogram));
         let (config, problems) = comment_refused(&config);
         let lines = config.lines().map(|line| {
-            if is_comment(line) {
-                secrets::hide(line) + "\n"
-            } else {
-                format!("{line}\n")
-            }
+            if is_comment(line) { secrets::hide(line) + "\n" } else { format!("{line}\n") }
         });
         Ok(Ok((lines.collect(), problems)))
     }
@@ -205,11 +199,7 @@ impl ImportArgs {
                     text.map_err(|what| problems.add(Place::default(), problem::Path::Top, what));
                 parse(&text.ok()?, file, problems)
             };
-            read.extend(heartprobe_yaml::file::load_file(
-                file,
-                "check its name",
-                parse,
-            )?);
+            read.extend(heartprobe_yaml::file::load_file(file, "check its name", parse)?);
         }
         Ok(read)
     }

@@ -38,31 +38,18 @@ impl ListFilter<'_> {
 
     /// Returns the rules that keep the targets of its modules, and pass their virtual hosts on.
     fn rules(&self) -> impl Iterator<Item = WrittenRule<'static>> {
-        let mut modules: Vec<_> = self
-            .modules
-            .iter()
-            .map(|module| escaped(&module.name))
-            .collect();
+        let mut modules: Vec<_> = self.modules.iter().map(|module| escaped(&module.name)).collect();
         // The default module also applies to targets that name no module.
-        if self
-            .modules
-            .iter()
-            .any(|module| module.name == USUAL_MODULE)
-        {
+        if self.modules.iter().any(|module| module.name == USUAL_MODULE) {
             modules.push(String::new());
         }
         let by_module = self.has_several_modules.then(|| {
             let mut rule = WrittenRule::copy(&[MODULE], "");
-            rule.others.push(format!(
-                "regex: {}, action: keep",
-                quoted(&modules.join("|"))
-            ));
+            rule.others.push(format!("regex: {}, action: keep", quoted(&modules.join("|"))));
             rule
         });
         let has_hosts = self.has_probe(Probe::Http) || self.has_probe(Probe::Tls);
-        by_module
-            .into_iter()
-            .chain(has_hosts.then(|| WrittenRule::copy(&[HOSTNAME], "__host__")))
+        by_module.into_iter().chain(has_hosts.then(|| WrittenRule::copy(&[HOSTNAME], "__host__")))
     }
 }
 
@@ -88,11 +75,10 @@ impl<'a> WrittenRule<'a> {
         for Entry { key, node, .. } in entries {
             match (key.as_str(), &node.value) {
                 ("source_labels", Value::List(labels)) => {
-                    rule.source
-                        .extend(labels.iter().filter_map(|label| match &label.value {
-                            Value::Text(label) => Some(label.as_str()),
-                            _ => None,
-                        }));
+                    rule.source.extend(labels.iter().filter_map(|label| match &label.value {
+                        Value::Text(label) => Some(label.as_str()),
+                        _ => None,
+                    }));
                 }
                 ("target_label", Value::Text(label)) => rule.target = label,
                 _ => rule.others.push(format!("{key}: {}", on_one_line(node))),
@@ -102,11 +88,7 @@ impl<'a> WrittenRule<'a> {
     }
 
     fn copy(source: &[&'a str], target: &'a str) -> Self {
-        Self {
-            source: source.to_vec(),
-            target,
-            others: Vec::new(),
-        }
+        Self { source: source.to_vec(), target, others: Vec::new() }
     }
 
     /// Returns the rule that gives a label this value if it is empty.
@@ -124,9 +106,7 @@ impl<'a> WrittenRule<'a> {
 
     fn rename(&mut self, old: &str, new: &'a str) {
         let labels = self.source.iter_mut().chain([&mut self.target]);
-        labels
-            .filter(|label| **label == old)
-            .for_each(|label| *label = new);
+        labels.filter(|label| **label == old).for_each(|label| *label = new);
     }
 
     fn in_yaml(&self) -> String {
@@ -134,11 +114,7 @@ impl<'a> WrittenRule<'a> {
             .then(|| format!("source_labels: [{}]", self.source.join(", ")));
         let target =
             (!self.target.is_empty()).then(|| format!("target_label: {}", quoted(self.target)));
-        let keys: Vec<_> = source
-            .into_iter()
-            .chain(self.others.clone())
-            .chain(target)
-            .collect();
+        let keys: Vec<_> = source.into_iter().chain(self.others.clone()).chain(target).collect();
         format!("{{{}}}", keys.join(", "))
     }
 }
@@ -149,10 +125,7 @@ fn bypass_exporter(rules: &mut Vec<WrittenRule<'_>>) {
     let copy = rules.iter().position(|rule| rule.target == PROBED);
     let usual = copy.filter(|&copy| {
         let later = &rules[copy + 1..];
-        let mut after_exporter = later
-            .iter()
-            .skip_while(|rule| rule.target != ADDRESS)
-            .skip(1);
+        let mut after_exporter = later.iter().skip_while(|rule| rule.target != ADDRESS).skip(1);
         rules[copy].is_copy(ADDRESS, PROBED)
             && later.iter().all(|rule| rule.target != PROBED)
             && !after_exporter.any(|rule| rule.source.contains(&ADDRESS))
@@ -194,18 +167,12 @@ pub fn rules(written: &[Node], added: &Labels, filter: Option<&ListFilter<'_>>) 
     for rule in filter.into_iter().flat_map(ListFilter::rules) {
         rules.push(rule);
     }
-    let used = rules
-        .iter()
-        .flat_map(|rule| rule.source.iter().chain([&rule.target]));
+    let used = rules.iter().flat_map(|rule| rule.source.iter().chain([&rule.target]));
     let used: BTreeSet<&str> = used.copied().collect();
-    let added = added
-        .iter()
-        .filter(|(name, _)| used.contains(name.as_str()));
+    let added = added.iter().filter(|(name, _)| used.contains(name.as_str()));
     // A label of the list takes precedence.
     let added = added.map(|(name, value)| WrittenRule::fallback(name, value).in_yaml());
-    let mut rules: Vec<_> = added
-        .chain(rules.iter().map(WrittenRule::in_yaml))
-        .collect();
+    let mut rules: Vec<_> = added.chain(rules.iter().map(WrittenRule::in_yaml)).collect();
     if filter.is_some_and(|filter| filter.has_probe(Probe::Http)) {
         // Without a scheme, a host with a path would be taken for a network.
         rules.push(format!("{{source_labels: [{ADDRESS}], regex: '([^/]+/([^/].*)?)', replacement: 'http://$1', target_label: {ADDRESS}}}"));
@@ -244,21 +211,12 @@ mod tests {
             let (problems, top) = (Problems::new(Path::new("a.yml")), problem::Path::Top);
             let node = yaml::parse(written.as_bytes(), &problems).unwrap();
             let added = Labels::from([("__param_module".to_owned(), "icmp".to_owned())]);
-            let imported = rules(
-                list(&node, &top, &problems),
-                &added,
-                Some(&ListFilter::default()),
-            );
+            let imported =
+                rules(list(&node, &top, &problems), &added, Some(&ListFilter::default()));
             let imported = format!("[{}]", imported.join(", "));
             let node = yaml::parse(imported.as_bytes(), &problems).unwrap();
-            let labels = [
-                (ADDRESS, "192.0.2.1"),
-                ("host", "192.0.2.2"),
-                ("site", "ams"),
-            ];
-            let mut labels = labels
-                .map(|(name, value)| (name.to_owned(), value.to_owned()))
-                .into();
+            let labels = [(ADDRESS, "192.0.2.1"), ("host", "192.0.2.2"), ("site", "ams")];
+            let mut labels = labels.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
             let rules = read_rules(&Field::top(&node, Path::new(""), &problems));
             assert!(try_relabel(&rules, &mut labels).unwrap());
             assert_eq!(labels[ADDRESS], pinged, "{written}: {imported}");

@@ -84,14 +84,8 @@ impl ImportedTarget {
         let name = name.map(|name| format!("name: {}", quoted(name)));
         let labels = labels.as_ref().map(|labels| format!("labels: {labels}"));
         let address = Some(format!("address: {address}"));
-        let host = self
-            .virtual_host
-            .as_ref()
-            .map(|host| format!("host: {}", quoted(host)));
-        let keys: Vec<_> = [name, address, host, labels]
-            .into_iter()
-            .flatten()
-            .collect();
+        let host = self.virtual_host.as_ref().map(|host| format!("host: {}", quoted(host)));
+        let keys: Vec<_> = [name, address, host, labels].into_iter().flatten().collect();
         format!("{{{}}}", keys.join(", "))
     }
 }
@@ -99,10 +93,7 @@ impl ImportedTarget {
 impl ImportedGroup {
     /// Returns a group without targets.
     pub fn new(name: &str) -> Self {
-        Self {
-            name: name.to_owned(),
-            ..Self::default()
-        }
+        Self { name: name.to_owned(), ..Self::default() }
     }
 
     /// Returns whether it has neither targets nor lists of them.
@@ -119,9 +110,7 @@ impl ImportedGroup {
 
     /// Returns the address and the name of each target.
     pub fn addresses(&self) -> impl Iterator<Item = (&str, Option<&str>)> {
-        self.targets
-            .iter()
-            .map(|target| (&*target.address, target.name.as_deref()))
+        self.targets.iter().map(|target| (&*target.address, target.name.as_deref()))
     }
 
     /// Returns its comments.
@@ -254,9 +243,7 @@ impl ImportedGroup {
         }
         self.hosts.insert(id.clone(), self.targets.len());
         if let Some(taken) = name.take_if(|name| !self.names.insert(name.clone())) {
-            self.note(format!(
-                "not imported: the name {taken} of {host}: another host has it"
-            ));
+            self.note(format!("not imported: the name {taken} of {host}: another host has it"));
         }
         self.targets.push(ImportedTarget {
             id,
@@ -287,10 +274,9 @@ impl ImportedGroup {
                 Err(format!("{host:?} is not a host name"))
             }
             _ if self.is_verbatim => Ok(address.to_owned()),
-            _ if self.probe.is_connection() => Ok(parsed
-                .port
-                .map(|_| address.to_owned())
-                .ok_or("it has no port")?),
+            _ if self.probe.is_connection() => {
+                Ok(parsed.port.map(|_| address.to_owned()).ok_or("it has no port")?)
+            }
             AddressKind::Ip(_, host) | AddressKind::Name(host) => Ok(host.to_owned()),
             AddressKind::Network(net) => Ok(net.to_string()),
         }
@@ -299,8 +285,7 @@ impl ImportedGroup {
     /// Leaves out hosts that are `known` from other groups, and adds its own to them.
     pub fn drop_known(&mut self, known: &mut HashSet<String>) {
         let before = self.targets.len();
-        self.targets
-            .retain(|target| known.insert(target.id.clone()));
+        self.targets.retain(|target| known.insert(target.id.clone()));
         if self.targets.len() < before {
             self.note("not imported: hosts that groups above have".to_owned());
         }
@@ -334,11 +319,7 @@ impl ImportedConfig {
                 group.settings.push(("dscp", group.dscp.to_string()));
             }
         }
-        Self {
-            groups,
-            histogram,
-            dscp,
-        }
+        Self { groups, histogram, dscp }
     }
 }
 
@@ -348,18 +329,11 @@ impl fmt::Display for ImportedConfig {
             writeln!(f, "dscp: {}", self.dscp)?;
         }
         let is_used = |&at: &usize| self.groups.iter().any(|group| group.has_places[at]);
-        let places: Vec<_> = (0..PLACES.len())
-            .filter(is_used)
-            .map(|at| PLACES[at])
-            .collect();
+        let places: Vec<_> = (0..PLACES.len()).filter(is_used).map(|at| PLACES[at]).collect();
         if !places.is_empty() {
             writeln!(f, "topology: [{}]", places.join(", "))?;
         }
-        let histogram = if self.histogram {
-            ", rtt_histogram: target"
-        } else {
-            ""
-        };
+        let histogram = if self.histogram { ", rtt_histogram: target" } else { "" };
         let timeout = show(TIMEOUT);
         writeln!(
             f,
@@ -375,9 +349,7 @@ impl fmt::Display for ImportedConfig {
 impl fmt::Display for ImportedGroup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_empty() {
-            return self
-                .explained()
-                .try_for_each(|note| writeln!(f, "  # {note}"));
+            return self.explained().try_for_each(|note| writeln!(f, "  # {note}"));
         }
         writeln!(f, "  - name: {}", quoted(&self.name))?;
         for note in self.notes.iter().flat_map(|note| note.lines()) {
@@ -387,10 +359,8 @@ impl fmt::Display for ImportedGroup {
             writeln!(f, "    {key}: {value}")?;
         }
         // Networks come first, so that a host that is also in one is the duplicate, not the network.
-        let (networks, hosts): (Vec<_>, Vec<_>) = self
-            .targets
-            .iter()
-            .partition(|target| target.id.contains('/'));
+        let (networks, hosts): (Vec<_>, Vec<_>) =
+            self.targets.iter().partition(|target| target.id.contains('/'));
         let targets = networks.into_iter().chain(hosts);
         let targets = targets.map(|target| target.item(&self.hosts));
         let targets = ("targets", targets.collect());
@@ -408,10 +378,7 @@ impl fmt::Display for ImportedGroup {
 
 /// Returns `ADDRESS`, or `ADDRESS for HOST`.
 pub fn with_virtual_host(address: &str, virtual_host: Option<&str>) -> String {
-    virtual_host.map_or_else(
-        || address.to_owned(),
-        |host| format!("{address} for {host}"),
-    )
+    virtual_host.map_or_else(|| address.to_owned(), |host| format!("{address} for {host}"))
 }
 
 /// Reads a type of service, which may be hexadecimal or binary.

@@ -176,10 +176,7 @@ scrape_configs:
         let file = Path::new("prometheus.yml");
         for group in read(text, file, None, &Problems::new(file)).unwrap() {
             assert!(
-                group.is_empty()
-                    && group
-                        .to_string()
-                        .contains("192.0.2.1: an exporter probes it")
+                group.is_empty() && group.to_string().contains("192.0.2.1: an exporter probes it")
             );
         }
     }

@@ -60,9 +60,5 @@ pub fn read(path: &Path, arguments: &[String]) -> Result<RunList, Errors> {
         }
         addresses.push(address);
     }
-    Ok(RunList {
-        addresses,
-        names,
-        skipped_hosts,
-    })
+    Ok(RunList { addresses, names, skipped_hosts })
 }

@@ -40,9 +40,7 @@ pub fn is_secret_heading(heading: &str) -> bool {
 pub fn hide(line: &str) -> String {
     SECRETS
         .iter()
-        .fold(line.to_owned(), |line, (secret, text)| {
-            secret.replace_all(&line, *text).into_owned()
-        })
+        .fold(line.to_owned(), |line, (secret, text)| secret.replace_all(&line, *text).into_owned())
 }
 
 #[cfg(test)]
@@ -52,21 +50,12 @@ mod tests {
     #[test]
     fn secrets_are_hidden_and_hosts_stay() {
         for (line, expected) in [
-            (
-                "a: http://ann:sesame@web/x: why",
-                "a: http://<secret>@web/x: why",
-            ),
+            ("a: http://ann:sesame@web/x: why", "a: http://<secret>@web/x: why"),
             ("a: http://ann:se/sa@me@web", "a: http://<secret>@web"),
             ("a: http://sesame@web", "a: http://<secret>@web"),
             ("a: ann:sesame@web:80", "a: <secret>@web:80"),
-            (
-                "a: http://web/?key=sesame: why",
-                "a: http://web/?<secret>: why",
-            ),
-            (
-                "{user: a, password: 'ses''ame'}",
-                "{user: a, password: <secret>}",
-            ),
+            ("a: http://web/?key=sesame: why", "a: http://web/?<secret>: why"),
+            ("{user: a, password: 'ses''ame'}", "{user: a, password: <secret>}"),
             ("{X-Api-Key: [sesame]}", "{X-Api-Key: <secret>}"),
             ("a: ipmi_pass='ses ame'", "a: ipmi_pass=<secret>"),
             ("a: secret = sesame", "a: secret = <secret>"),

@@ -12,15 +12,8 @@ use self::probes::{Ping, Probes};
 use super::{encoding::decode, output::ImportedGroup};
 
 /// What only changes how its pages look.
-const DISPLAY_KEYS: [&str; 7] = [
-    "menu",
-    "title",
-    "remark",
-    "menuextra",
-    "hide",
-    "parents",
-    "email",
-];
+const DISPLAY_KEYS: [&str; 7] =
+    ["menu", "title", "remark", "menuextra", "hide", "parents", "email"];
 
 /// How deep files can include others. One that includes itself would never end.
 const MAX_INCLUDES: usize = 8;
@@ -55,10 +48,8 @@ struct SmokepingSection {
 
 /// Reads a file. Hosts that are in the same section become a group.
 pub fn read(text: &str, file: &Path, problems: &Problems) -> Vec<ImportedGroup> {
-    let mut read = SmokepingFile {
-        sections: vec![SmokepingSection::default()],
-        ..SmokepingFile::default()
-    };
+    let mut read =
+        SmokepingFile { sections: vec![SmokepingSection::default()], ..SmokepingFile::default() };
     if let Err((line, what)) = read.read(text, file, MAX_INCLUDES) {
         problems.add(Place { line, column: 1 }, problem::Path::Top, what);
     }
@@ -82,8 +73,7 @@ impl SmokepingFile {
             if let Some(included) = line.strip_prefix("@include") {
                 let included = included.trim().trim_matches(['"', '\'']);
                 let included = file.with_file_name("").join(included);
-                self.include(&included, includes)
-                    .map_err(|what| (number, what))?;
+                self.include(&included, includes).map_err(|what| (number, what))?;
             } else if let Some(definition) = line.strip_prefix("@define") {
                 let definition = definition.trim().split_once(char::is_whitespace);
                 let definition = definition.map(|(text, other)| (text.into(), other.trim().into()));
@@ -106,9 +96,7 @@ impl SmokepingFile {
         let name = file.display();
         let refusal = |why| format!("cannot read {name}: {why}");
         let Some(includes) = includes.checked_sub(1) else {
-            return Err(refusal(format!(
-                "more than {MAX_INCLUDES} files include each other"
-            )));
+            return Err(refusal(format!("more than {MAX_INCLUDES} files include each other")));
         };
         let left = MAX_INCLUDED_BYTES - self.included_bytes;
         let mut bytes = Vec::new();
@@ -117,14 +105,11 @@ impl SmokepingFile {
             .map_err(|error| refusal(error.to_string()))?;
         if bytes.len() > left {
             let most = MAX_INCLUDED_BYTES >> 20;
-            return Err(refusal(format!(
-                "the included files are larger than {most} MiB together"
-            )));
+            return Err(refusal(format!("the included files are larger than {most} MiB together")));
         }
         self.included_bytes += bytes.len();
         let text = decode(&bytes, file).map_err(refusal)?;
-        self.read(&text, file, includes)
-            .map_err(|(line, what)| format!("{name}:{line}: {what}"))
+        self.read(&text, file, includes).map_err(|(line, what)| format!("{name}:{line}: {what}"))
     }
 
     fn read_line(&mut self, line: &str) {
@@ -189,15 +174,10 @@ impl SmokepingFile {
             return;
         }
         let name = host.as_ref().and_then(|_| path.pop()).unwrap_or_default();
-        let mut group_name = if path.is_empty() {
-            "smokeping".to_owned()
-        } else {
-            path.join(".")
-        };
+        let mut group_name = if path.is_empty() { "smokeping".to_owned() } else { path.join(".") };
         // One host can be pinged in several ways, each in a group of its own.
-        if let Some(probe) = probe
-            .as_ref()
-            .filter(|_| ping.as_ref().is_some_and(|ping| *ping != usual))
+        if let Some(probe) =
+            probe.as_ref().filter(|_| ping.as_ref().is_some_and(|ping| *ping != usual))
         {
             group_name = format!("{group_name}-{probe}");
         }

@@ -14,9 +14,8 @@ use super::{
 keys!(TopKeys: targets);
 
 /// The keys of an item of `targets`. They are converted in the order of the file.
-const KEYS: [&str; 9] = [
-    "hosts", "host", "interval", "network", "protocol", "size", "source", "tos", "labels",
-];
+const KEYS: [&str; 9] =
+    ["hosts", "host", "interval", "network", "protocol", "size", "source", "tos", "labels"];
 
 /// The intervals that are imported. smokeping_prober waits for answers while it sends further pings. Here, the timeout is part of
 /// the interval, so a shorter one would make distant hosts dead.
@@ -28,9 +27,7 @@ pub fn read(source: &str, _: &Path, problems: &Problems) -> Option<Vec<ImportedG
     let top = Field::top(&top, Path::new(""), problems);
     let targets = TopKeys::read(&top)?.targets;
     let items = targets.items().enumerate();
-    items
-        .map(|(index, item)| read_group(&item, index))
-        .collect()
+    items.map(|(index, item)| read_group(&item, index)).collect()
 }
 
 fn read_group(item: &Field<'_>, index: usize) -> Option<ImportedGroup> {
@@ -67,9 +64,7 @@ fn read_group(item: &Field<'_>, index: usize) -> Option<ImportedGroup> {
             "labels" => {
                 let labels = texts(&field)?;
                 let labels = group.labels(&labels);
-                group
-                    .settings
-                    .extend(labels.map(|labels| ("labels", labels)));
+                group.settings.extend(labels.map(|labels| ("labels", labels)));
             }
             // Both of its protocols send echo requests.
             "interval" | "protocol" => {}
@@ -79,9 +74,7 @@ fn read_group(item: &Field<'_>, index: usize) -> Option<ImportedGroup> {
             _ if is_usual(key, field.text()?) => {}
             "source" => group.settings.push(("source_address", on_one_line(node))),
             "network" if let Some(version @ ("4" | "6")) = field.text()?.strip_prefix("ip") => {
-                group
-                    .settings
-                    .push(("address_family", format!("ipv{version}")));
+                group.settings.push(("address_family", format!("ipv{version}")));
             }
             _ => group.note(format!("not imported: {key}: {}", on_one_line(node))),
         }
@@ -106,10 +99,7 @@ mod tests {
     fn intervals_are_those_that_a_configuration_can_have() {
         let file = Path::new("smokeping_prober.yml");
         for (written, settings) in [
-            (
-                "200ms",
-                "    interval: 1s\n    timeout: 900ms\n    late_after: 900ms\n    targets:",
-            ),
+            ("200ms", "    interval: 1s\n    timeout: 900ms\n    late_after: 900ms\n    targets:"),
             ("90m", "    interval: 1h\n    targets:"),
         ] {
             let text = format!("targets: [{{host: 192.0.2.1, interval: {written}}}]");
@@ -131,15 +121,9 @@ mod tests {
             ImportedConfig::new(groups.unwrap(), true).to_string()
         };
         let same = import("184", "0xb8");
-        assert!(
-            same.starts_with("dscp: 46\n") && !same.contains("    dscp"),
-            "{same}"
-        );
+        assert!(same.starts_with("dscp: 46\n") && !same.contains("    dscp"), "{same}");
         let different = import("0b0", "184");
-        assert!(
-            different.starts_with("# Warn when hosts stay"),
-            "{different}"
-        );
+        assert!(different.starts_with("# Warn when hosts stay"), "{different}");
         assert!(
             different.matches("    dscp: ").count() == 1 && different.contains("    dscp: 46\n"),
             "{different}"

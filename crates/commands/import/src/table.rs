@@ -32,10 +32,7 @@ impl Row {
 
     /// Returns the cells that are not empty.
     pub fn filled(&self) -> impl Iterator<Item = &str> {
-        self.cells
-            .iter()
-            .map(String::as_str)
-            .filter(|cell| !cell.is_empty())
+        self.cells.iter().map(String::as_str).filter(|cell| !cell.is_empty())
     }
 
     /// Returns whether the row begins with `#`, other than in a number such as `#12`.
@@ -62,16 +59,10 @@ pub fn split(text: &str, delimiter: u8) -> (Vec<Row>, Option<OpenQuote>) {
     for record in reader.records().flatten() {
         // The position is before the empty lines that precede the record.
         let line = record.position().map_or(0, |position| {
-            let rest = text
-                .get(position.byte() as usize..)
-                .unwrap_or_default()
-                .bytes();
+            let rest = text.get(position.byte() as usize..).unwrap_or_default().bytes();
             position.line() + rest.take_while(|&byte| byte == b'\n').count() as u64
         });
-        let width = rows
-            .last()
-            .map_or(0, |row| row.cells.len())
-            .max(record.len());
+        let width = rows.last().map_or(0, |row| row.cells.len()).max(record.len());
         let is_row = |line: &str| width > 1 && line.split(char::from(delimiter)).count() >= width;
         let has_rows = |cell: &str| match cell.strip_suffix(LAST_LINE) {
             Some(unclosed) => unclosed.trim_end().contains('\n'),
@@ -95,15 +86,10 @@ fn tidy(cell: &str) -> String {
         return cell.to_owned();
     }
     let words = cell.split(|c: char| c == '\0' || c.is_whitespace() || is_invisible(c));
-    words
-        .filter(|word| !word.is_empty())
-        .collect::<Vec<_>>()
-        .join(" ")
+    words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
 /// Returns a heading in lower case, with only its letters and digits.
 pub fn key(heading: &str) -> String {
-    heading
-        .to_lowercase()
-        .replace(|c: char| !c.is_alphanumeric(), "")
+    heading.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "")
 }

@@ -32,9 +32,7 @@ impl Imported {
         let paths = files.iter().map(|(name, _)| folder.path().join(name));
         let arguments = ImportArgs {
             from,
-            files: paths
-                .filter(|file| file.extension().is_none_or(|end| end != "json"))
-                .collect(),
+            files: paths.filter(|file| file.extension().is_none_or(|end| end != "json")).collect(),
             address_column: None,
         };
         let (text, mut problems) = arguments.convert().unwrap().unwrap();
@@ -146,11 +144,8 @@ fn exporter_of_an_unread_list_is_named() {
         fs::write(&file, text).unwrap();
         file
     });
-    let arguments = ImportArgs {
-        from: ImportSource::Blackbox,
-        files: files.into(),
-        address_column: None,
-    };
+    let arguments =
+        ImportArgs { from: ImportSource::Blackbox, files: files.into(), address_column: None };
     let (text, _) = arguments.convert().unwrap().unwrap();
     assert!(text.contains("probes from 127.0.0.1:9115: "), "{text}");
 }

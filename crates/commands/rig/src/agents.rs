@@ -97,11 +97,7 @@ impl Agents {
             let result = serve(&mut schedule, &mut links, &mut acks, &control);
             lock(&control).error = result.err();
         })?;
-        Ok(Self {
-            shared,
-            log,
-            thread: Some(thread),
-        })
+        Ok(Self { shared, log, thread: Some(thread) })
     }
 
     /// Lets `faults` decide about each heartbeat from now on. At first all are sent.
@@ -121,10 +117,7 @@ impl Agents {
     /// Returns the CPU time of the agents in this process, s.
     pub fn cpu_time() -> f64 {
         let threads = usage::threads(std::process::id()).into_iter();
-        threads
-            .filter(|(name, _)| name == THREAD)
-            .map(|(_, time)| time)
-            .sum()
+        threads.filter(|(name, _)| name == THREAD).map(|(_, time)| time).sum()
     }
 
     /// Returns the log of their heartbeats.

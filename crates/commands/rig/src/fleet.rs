@@ -46,22 +46,10 @@ pub fn moderate(interface: &str) -> io::Result<()> {
     // The sysfs that is mounted shows another namespace. This one is mounted nowhere.
     let context = fsopen("sysfs", FsOpenFlags::FSOPEN_CLOEXEC)?;
     fsconfig_create(&context)?;
-    let sysfs = fsmount(
-        context,
-        FsMountFlags::FSMOUNT_CLOEXEC,
-        MountAttrFlags::empty(),
-    )?;
-    for (setting, value) in [
-        ("gro_flush_timeout", MODERATION_NS),
-        ("napi_defer_hard_irqs", 1),
-    ] {
+    let sysfs = fsmount(context, FsMountFlags::FSMOUNT_CLOEXEC, MountAttrFlags::empty())?;
+    for (setting, value) in [("gro_flush_timeout", MODERATION_NS), ("napi_defer_hard_irqs", 1)] {
         let path = format!("class/net/{interface}/{setting}");
-        let file = openat(
-            &sysfs,
-            path,
-            OFlags::WRONLY | OFlags::CLOEXEC,
-            Mode::empty(),
-        )?;
+        let file = openat(&sysfs, path, OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
         File::from(file).write_all(value.to_string().as_bytes())?;
     }
     Ok(())
@@ -114,9 +102,7 @@ mod tests {
 
     #[test]
     fn blocks_have_exactly_the_requested_hosts() {
-        let sizes = (1..300)
-            .chain((1_000..150_000).step_by(997))
-            .chain([999_999, 1_000_000, MOST]);
+        let sizes = (1..300).chain((1_000..150_000).step_by(997)).chain([999_999, 1_000_000, MOST]);
         let first = Ipv4Addr::new(10, 0, 0, 0);
         for hosts in sizes {
             let mut is_listed = vec![false; hosts as usize];

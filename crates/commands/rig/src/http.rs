@@ -56,11 +56,7 @@ fn read_head<Body: BufRead>(mut body: Body) -> io::Result<Response<Body>> {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
     }
-    Ok(Response {
-        status,
-        headers: headers.trim_end().to_ascii_lowercase(),
-        body,
-    })
+    Ok(Response { status, headers: headers.trim_end().to_ascii_lowercase(), body })
 }
 
 #[cfg(test)]

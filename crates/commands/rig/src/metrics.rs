@@ -67,10 +67,7 @@ pub struct Counts {
 impl Counts {
     /// Returns zeros for a scrape at this moment.
     pub fn now() -> Self {
-        Self {
-            time: Duration::from_nanos(clock::monotonic().0),
-            ..Self::default()
-        }
+        Self { time: Duration::from_nanos(clock::monotonic().0), ..Self::default() }
     }
 
     /// Adds a sample if it is one of these counters. Returns `None` if its labels are invalid.

@@ -44,12 +44,7 @@ pub fn cluster(addresses: &[impl Display], own: usize, key_file: &str) -> String
 
 /// Requests a page of the monitor in this namespace. Any status but 200 is an error.
 pub fn get(namespace: &Namespace, path: &str) -> io::Result<impl BufRead + use<>> {
-    let response = http::request(
-        http::connect(namespace, WEB)?,
-        &format!("GET {path}"),
-        "",
-        "",
-    )?;
+    let response = http::request(http::connect(namespace, WEB)?, &format!("GET {path}"), "", "")?;
     match response.status {
         200 => Ok(response.body),
         status => Err(io::Error::other(format!("{path}: status {status}"))),

@@ -64,10 +64,7 @@ impl Histogram {
     /// observations.
     pub fn quantile(&self, fraction: f64) -> Option<f64> {
         let wanted = (fraction * self.count()).max(1.0);
-        let reached = self
-            .buckets
-            .iter()
-            .find(|&&(_, count)| count as f64 >= wanted);
+        let reached = self.buckets.iter().find(|&&(_, count)| count as f64 >= wanted);
         reached.map(|&(bound, _)| bound)
     }
 }

@@ -97,10 +97,7 @@ pub fn threads(pid: u32) -> Vec<(String, f64)> {
     let threads = tasks.into_iter().flatten().flatten().filter_map(|task| {
         let read = |file| fs::read_to_string(task.path().join(file)).ok();
         let nanos = read("schedstat").and_then(|times| times.split(' ').next()?.parse().ok());
-        Some((
-            read("comm")?.trim_end().to_owned(),
-            nanos.unwrap_or(f64::NAN) / 1e9,
-        ))
+        Some((read("comm")?.trim_end().to_owned(), nanos.unwrap_or(f64::NAN) / 1e9))
     });
     threads.collect()
 }
@@ -138,10 +135,7 @@ mod tests {
         let stat = "7 (a (b) c) S 1 7 7 0 -1 0 1 2 3 4 250 50 0 0 20 0 3 0 99";
         assert_eq!(cpu_times(stat), Some([2.5, 0.5]));
         assert_eq!(idle("cpu  10 0 10 700 100 0 0 0\ncpu0 1"), Some(8.0));
-        assert_eq!(
-            bytes("Name: a\nVmRSS:\t  12 kB\n", "VmRSS:"),
-            Some(12 << 10)
-        );
+        assert_eq!(bytes("Name: a\nVmRSS:\t  12 kB\n", "VmRSS:"), Some(12 << 10));
         assert_eq!(cpu_times("nonsense"), None);
     }
 
@@ -149,18 +143,11 @@ mod tests {
     fn this_process_has_used_resources() {
         let now = Usage::now(&[std::process::id()]);
         assert!(now.memory > 0 && now.idle > 0.0);
-        let before = Usage {
-            at: now.at - 1_000_000_000,
-            user: now.user - 0.5,
-            ..now
-        };
+        let before = Usage { at: now.at - 1_000_000_000, user: now.user - 0.5, ..now };
         let [process, machine] = now.since(&before).cores();
         assert!((process - 0.5).abs() < 1e-6 && machine >= 1.0);
 
-        let all_idle = Usage {
-            idle: now.idle - now.cpus as f64,
-            ..before
-        };
+        let all_idle = Usage { idle: now.idle - now.cpus as f64, ..before };
         assert!((now.since(&all_idle).cores()[1] - 0.5).abs() < 1e-6);
     }
 }

@@ -34,10 +34,7 @@ pub struct Backlog {
 impl Backlog {
     /// Creates it for verdicts that rest on `horizon` of the schedule.
     pub const fn new(horizon: u64) -> Self {
-        Self {
-            horizon,
-            history: VecDeque::new(),
-        }
+        Self { horizon, history: VecDeque::new() }
     }
 
     /// Notes the progress after a scrape, and returns what affects the verdicts in that scrape.
@@ -67,11 +64,7 @@ mod tests {
         let mut backlog = Backlog::new(3);
         let scheduled = [0, 1, 2, 2, 2, 3, 4, 5, 6, 7];
         let found = (0..).zip(scheduled).map(|(at, scheduled)| {
-            let slowness = backlog.note(Progress {
-                at,
-                scheduled,
-                too_late: u64::from(at >= 2),
-            });
+            let slowness = backlog.note(Progress { at, scheduled, too_late: u64::from(at >= 2) });
             (slowness.delay, slowness.has_missed_timeouts)
         });
         let (delays, timeouts): (Vec<_>, Vec<_>) = found.unzip();

@@ -71,18 +71,11 @@ impl SimulatedFleet {
             // For IPv6, a local route alone does not allow a socket to send from an address of the prefix.
             (
                 "-6",
-                [
-                    "ipv6/conf/all/forwarding",
-                    "ipv6/ip_nonlocal_bind",
-                    "ipv6/icmp/echo_ignore_all",
-                ]
-                .as_slice(),
+                ["ipv6/conf/all/forwarding", "ipv6/ip_nonlocal_bind", "ipv6/icmp/echo_ignore_all"]
+                    .as_slice(),
             )
         } else {
-            (
-                "-4",
-                ["ipv4/ip_forward", "ipv4/icmp_echo_ignore_all"].as_slice(),
-            )
+            ("-4", ["ipv4/ip_forward", "ipv4/icmp_echo_ignore_all"].as_slice())
         };
         fleet.ip(&format!("{family} route add local {prefix} dev lo"))?;
         for setting in settings {
@@ -102,11 +95,8 @@ impl SimulatedFleet {
         // A queue for each CPU, as a NIC has.
         connect(monitor, fleet, &wire, cores())?;
         let [own, gateway] = self.ends(number);
-        let (length, options, monitors) = if own.is_ipv6() {
-            (64, " nodad", "2001:db8::/48")
-        } else {
-            (30, "", "192.0.2.0/24")
-        };
+        let (length, options, monitors) =
+            if own.is_ipv6() { (64, " nodad", "2001:db8::/48") } else { (30, "", "192.0.2.0/24") };
         // After both ends are up: otherwise an IPv6 address does not answer for the first second.
         monitor.ip(&format!("addr add {own}/{length} dev {WIRE}{options}"))?;
         fleet.ip(&format!("addr add {gateway}/{length} dev {wire}{options}"))?;
@@ -140,14 +130,8 @@ impl SimulatedFleet {
 /// Makes the kernel resolve the gateway, as on any machine that has used its network.
 fn greet(gateway: IpAddr) -> io::Result<()> {
     const DISCARD: u16 = 9;
-    let any = if gateway.is_ipv6() {
-        "[::]:0"
-    } else {
-        "0.0.0.0:0"
-    };
-    UdpSocket::bind(any)?
-        .send_to(b"", (gateway, DISCARD))
-        .map(drop)
+    let any = if gateway.is_ipv6() { "[::]:0" } else { "0.0.0.0:0" };
+    UdpSocket::bind(any)?.send_to(b"", (gateway, DISCARD)).map(drop)
 }
 
 #[cfg(test)]

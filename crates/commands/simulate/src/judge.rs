@@ -149,11 +149,8 @@ pub struct Mistakes {
 
 impl Mistakes {
     fn see(&mut self, number: u32, is_dead: bool, now: u64) {
-        let before = if is_dead {
-            self.open.insert(number, now)
-        } else {
-            self.open.remove(&number)
-        };
+        let before =
+            if is_dead { self.open.insert(number, now) } else { self.open.remove(&number) };
         self.count += u32::from(is_dead && before.is_none());
         self.duration += before.map_or(0, |before| now - before);
     }
@@ -290,10 +287,8 @@ impl Judge {
                 self.unknown.entry(number).or_insert(until);
                 continue;
             }
-            let of_service = |from| {
-                self.services
-                    .false_state(number, service_states, [from, until])
-            };
+            let of_service =
+                |from| self.services.false_state(number, service_states, [from, until]);
             if of_service(from) == Some(State::Unknown) {
                 self.unknown.entry(number).or_insert(until);
             }
@@ -394,11 +389,7 @@ impl Judge {
         let judged = pings.saturating_sub(open + self.rules.retries);
         let mut ping_state = PingState::default();
         for seq in judged.saturating_sub(MEMORY) + 1..=pings {
-            let outcome = if fleet.loses(number, seq) {
-                Outcome::Missed
-            } else {
-                Outcome::Good
-            };
+            let outcome = if fleet.loses(number, seq) { Outcome::Missed } else { Outcome::Good };
             ping_state = ping_state.after(outcome, self.rules.policy);
             if seq >= judged && ping_state.state == held {
                 return true;
@@ -412,11 +403,7 @@ impl Judge {
         if phase.answers || phase.since < settled {
             return;
         }
-        let silence = HostSilence {
-            since: phase.since,
-            critical: false,
-            dead: false,
-        };
+        let silence = HostSilence { since: phase.since, critical: false, dead: false };
         let known = self.silent.entry(number).or_insert_with(|| {
             self.detections.deaths += 1;
             silence
@@ -442,10 +429,7 @@ impl Judge {
 }
 
 const fn span(from: u64, until: u64) -> Span {
-    Span {
-        from: Duration::from_nanos(from),
-        until: Duration::from_nanos(until),
-    }
+    Span { from: Duration::from_nanos(from), until: Duration::from_nanos(until) }
 }
 
 /// Returns the silences of a host that reach into the time between `from` and `until`.

@@ -81,22 +81,9 @@ impl LateHosts {
         let (shared, waker) = (Arc::new(LateQueue::default()), Waker::new()?);
         let thread = thread::Builder::new().name("late hosts".into()).spawn({
             let (shared, waker) = (shared.clone(), waker.clone());
-            move || {
-                serve(
-                    &socket,
-                    probe,
-                    &reflector,
-                    [delay, timeout],
-                    &shared,
-                    &waker,
-                )
-            }
+            move || serve(&socket, probe, &reflector, [delay, timeout], &shared, &waker)
         })?;
-        Ok(Self {
-            shared,
-            waker,
-            thread,
-        })
+        Ok(Self { shared, waker, thread })
     }
 
     /// Returns how many pongs could not be sent in time, which is not the monitor's fault.
@@ -111,9 +98,7 @@ impl LateHosts {
     pub fn stop(self) -> io::Result<()> {
         self.shared.stop.store(true, Relaxed);
         self.waker.wake();
-        self.thread
-            .join()
-            .unwrap_or_else(|_| Err(io::Error::other("its thread panicked")))
+        self.thread.join().unwrap_or_else(|_| Err(io::Error::other("its thread panicked")))
     }
 }
 

@@ -185,14 +185,10 @@ impl FromStr for HostShare {
 
 /// Parses a percentage as millionths.
 fn percent(text: &str) -> Result<u32, String> {
-    let number = text
-        .strip_suffix('%')
-        .and_then(|number| number.trim().parse::<f64>().ok());
+    let number = text.strip_suffix('%').and_then(|number| number.trim().parse::<f64>().ok());
     match number {
         Some(number) if (0.0..=100.0).contains(&number) => Ok((number * 10_000.0).round() as u32),
-        _ => Err(format!(
-            "invalid share {text:?}: expected one like 0.1%, up to 100%"
-        )),
+        _ => Err(format!("invalid share {text:?}: expected one like 0.1%, up to 100%")),
     }
 }
 
@@ -219,16 +215,11 @@ impl FromStr for Outage {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let parts = text
-            .split_once('@')
-            .and_then(|(share, rest)| Some((share, rest.split_once('+')?)));
+        let parts =
+            text.split_once('@').and_then(|(share, rest)| Some((share, rest.split_once('+')?)));
         let (share, (begin, lasts)) = parts
             .ok_or_else(|| format!("invalid outage {text:?}: expected one like 1000@20s+15s"))?;
-        Ok(Self {
-            share: share.parse()?,
-            begin: parse_duration(begin)?,
-            lasts: duration(lasts)?,
-        })
+        Ok(Self { share: share.parse()?, begin: parse_duration(begin)?, lasts: duration(lasts)? })
     }
 }
 
@@ -247,11 +238,7 @@ impl SimulateArgs {
         // On the main thread, because the monitor ends with it.
         runtime()?.block_on(async {
             let good = run::run(&plan, &mut stop_signal()?).await?;
-            Ok(if good {
-                ExitCode::SUCCESS
-            } else {
-                ExitCode::FAILURE
-            })
+            Ok(if good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
         })
     }
 
@@ -263,11 +250,7 @@ impl SimulateArgs {
         let [interval, timeout, late_after] = [rules.interval, rules.timeout, rules.late_after]
             .map(|nanos| show_duration(Duration::from_nanos(nanos)));
         let probe = &self.probe;
-        let retries = if self.no_retries {
-            ", retries: off"
-        } else {
-            ""
-        };
+        let retries = if self.no_retries { ", retries: off" } else { "" };
         let services = self.service_plan()?;
         top.push(format!(
             "defaults: {{interval: {interval}, timeout: {timeout}, late_after: {late_after}, probe: {probe}{retries}{}}}", services.setting()
@@ -318,21 +301,13 @@ impl SimulateArgs {
             zombies <= well,
             "--zombies: {well} hosts without another fault are too few for {zombies} zombies"
         );
-        Ok(ServicePlan {
-            per_host: self.services,
-            zombies,
-        })
+        Ok(ServicePlan { per_host: self.services, zombies })
     }
 
     /// Returns the times by which the monitor judges.
     fn rules(&self) -> anyhow::Result<JudgeRules> {
-        let timeout = self
-            .timeout
-            .unwrap_or(self.interval.min(Duration::from_secs(1)));
-        anyhow::ensure!(
-            timeout <= self.interval,
-            "--timeout is longer than --interval"
-        );
+        let timeout = self.timeout.unwrap_or(self.interval.min(Duration::from_secs(1)));
+        anyhow::ensure!(timeout <= self.interval, "--timeout is longer than --interval");
         let late_after = (timeout / 2).min(Duration::from_millis(250));
         let delay = self.delay.unwrap_or((late_after + timeout) / 2);
         anyhow::ensure!(

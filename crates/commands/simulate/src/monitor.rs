@@ -35,12 +35,7 @@ impl<'a> MonitorProcess<'a> {
     pub fn start(namespace: &'a Namespace, configuration: String) -> anyhow::Result<Self> {
         let storage = MemoryFolder::new().context("making a folder in memory")?;
         let child = Self::spawn(namespace, &configuration, &storage)?;
-        Ok(Self {
-            namespace,
-            configuration,
-            storage,
-            child,
-        })
+        Ok(Self { namespace, configuration, storage, child })
     }
 
     /// Kills it, and starts it again with what it has saved.

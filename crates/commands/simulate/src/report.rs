@@ -146,11 +146,7 @@ pub fn line(
         counts[state as usize] += 1;
     }
     let [pending, up] = [State::Pending, State::Up].map(|state| state as usize);
-    let without_series = now
-        .scrape
-        .pending
-        .saturating_sub(counts[pending])
-        .min(counts[up]);
+    let without_series = now.scrape.pending.saturating_sub(counts[pending]).min(counts[up]);
     counts[pending] += without_series;
     counts[up] -= without_series;
     for state in states(judge) {
@@ -276,23 +272,13 @@ impl SimulationReport {
             .collect();
         let well = fleet.hosts - fleet.faulty.iter().sum::<u32>();
         roles.insert(0, format!("{well} well"));
-        format!(
-            "{} hosts: {}; seed {}",
-            fleet.hosts,
-            roles.join(", "),
-            fleet.seed
-        )
+        format!("{} hosts: {}; seed {}", fleet.hosts, roles.join(", "), fleet.seed)
     }
 
     fn verdicts(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [begin, _] = &self.counts;
         let after = |at: u64| at.saturating_sub(begin.usage.at) as f64 / 1e9;
-        let Judge {
-            wrong,
-            late,
-            unknown,
-            ..
-        } = &self.judge;
+        let Judge { wrong, late, unknown, .. } = &self.judge;
         writeln!(
             f,
             "verdicts   {} false, {} missing, {} late",
@@ -301,17 +287,9 @@ impl SimulationReport {
             late.len()
         )?;
         let describe = |kind, (&number, verdict): (&u32, &WrongVerdict)| {
-            let answers = if verdict.answered {
-                "answers"
-            } else {
-                "is silent"
-            };
+            let answers = if verdict.answered { "answers" } else { "is silent" };
             let [role, held] = [verdict.role.name(), verdict.held.name()];
-            let subject = if verdict.is_on_service {
-                "a service "
-            } else {
-                ""
-            };
+            let subject = if verdict.is_on_service { "a service " } else { "" };
             let what = format!("{kind}: {role}, {answers}: {subject}reported {held}");
             (number, what, verdict.at)
         };
@@ -336,9 +314,7 @@ impl SimulationReport {
     }
 
     fn mistakes(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Mistakes {
-            count, duration, ..
-        } = self.judge.mistakes;
+        let Mistakes { count, duration, .. } = self.judge.mistakes;
         if count == 0 {
             return writeln!(f, "mistakes   no lossy host was seen dead");
         }
@@ -361,10 +337,7 @@ impl SimulationReport {
             found.deaths,
             humantime::format_duration(self.look)
         )?;
-        for (state, times) in [
-            (State::Critical, &found.critical),
-            (State::Dead, &found.dead),
-        ] {
+        for (state, times) in [(State::Critical, &found.critical), (State::Dead, &found.dead)] {
             let spread = spread(times.clone(), self.rules.bound(state));
             writeln!(f, "           {} {}: {spread}", times.len(), state.name())?;
         }
@@ -383,19 +356,12 @@ impl SimulationReport {
             pings as f64 / seconds,
             pings.saturating_sub(pongs)
         )?;
-        writeln!(
-            f,
-            "pongs      {pongs}, {:.0} a second",
-            pongs as f64 / seconds
-        )?;
+        writeln!(f, "pongs      {pongs}, {:.0} a second", pongs as f64 / seconds)?;
         writeln!(f, "lost       {} that hosts answered", self.lost)?;
         writeln!(f, "unsent     {}", self.unsent())?;
         if self.closed.too_late > 0 {
             let count = self.closed.too_late;
-            writeln!(
-                f,
-                "too late   {count} answered too late by the simulator itself"
-            )?;
+            writeln!(f, "too late   {count} answered too late by the simulator itself")?;
         }
         writeln!(
             f,
@@ -418,11 +384,7 @@ impl SimulationReport {
             machine * 100.0,
             each(machine)
         )?;
-        writeln!(
-            f,
-            "memory     {} MB resident in the monitor",
-            now.usage.memory >> 20
-        )?;
+        writeln!(f, "memory     {} MB resident in the monitor", now.usage.memory >> 20)?;
         let took = self.stop.map(|time| short(time.as_secs_f64()));
         writeln!(
             f,
@@ -437,10 +399,7 @@ impl fmt::Display for SimulationReport {
         writeln!(f, "fleet      {}", self.fleet())?;
         let [monitors, observers] = self.monitors;
         if monitors > 1 {
-            writeln!(
-                f,
-                "cluster    {monitors} monitors; {observers} probe each host"
-            )?;
+            writeln!(f, "cluster    {monitors} monitors; {observers} probe each host")?;
         }
         writeln!(f, "engine     {}", self.counts[1].scrape.engine)?;
         let seconds = self.seconds();

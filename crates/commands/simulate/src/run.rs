@@ -125,9 +125,7 @@ impl<'a> RunningSimulation<'a> {
         monitors: &'a [Namespace],
         fleet: &Namespace,
     ) -> anyhow::Result<Self> {
-        plan.fleet
-            .plug(monitors, fleet)
-            .context("setting up the network")?;
+        plan.fleet.plug(monitors, fleet).context("setting up the network")?;
         let reflector = Reflector {
             health: HEALTH_UNKNOWN,
             port: NonZeroU16::new(REFLECTOR_PORT),
@@ -147,35 +145,18 @@ impl<'a> RunningSimulation<'a> {
                 .enter(|| Ok(kernel.attach(&wire(number))))?
                 .context("answering at the fleet's end of the wire")?;
         }
-        let agents = plan
-            .services
-            .start(plan.fleet, &plan.simulation, &kernel, monitors, fleet)?;
+        let agents = plan.services.start(plan.fleet, &plan.simulation, &kernel, monitors, fleet)?;
         let (monitors, key) = start_monitors(plan, monitors)?;
-        Ok(Self {
-            plan,
-            simulation: plan.simulation,
-            kernel,
-            late,
-            agents,
-            monitors,
-            _key: key,
-        })
+        Ok(Self { plan, simulation: plan.simulation, kernel, late, agents, monitors, _key: key })
     }
 
     /// Waits until the monitors are ready. Returns `false` if the user stops it.
     async fn is_ready(&mut self, stop: &mut mpsc::Receiver<()>) -> anyhow::Result<bool> {
         let until = Instant::now() + START;
         let has_others = self.monitors.len() > 1;
-        while !self
-            .monitors
-            .iter()
-            .all(|monitor| monitor.is_ready(has_others))
-        {
+        while !self.monitors.iter().all(|monitor| monitor.is_ready(has_others)) {
             self.check_monitors()?;
-            anyhow::ensure!(
-                Instant::now() < until,
-                "the monitor was not ready after {START:?}"
-            );
+            anyhow::ensure!(Instant::now() < until, "the monitor was not ready after {START:?}");
             tokio::select! {
                 _ = stop.recv() => return Ok(false),
                 () = sleep(Duration::from_millis(50)) => {}
@@ -228,9 +209,7 @@ impl<'a> RunningSimulation<'a> {
                 missed_before = Some(now.unaccounted_by(&first));
             }
             let is_counted = |_: &i64| starts_until.is_none();
-            let lost = missed_before
-                .filter(is_counted)
-                .map_or(0, |before| now.lost_since(before));
+            let lost = missed_before.filter(is_counted).map_or(0, |before| now.lost_since(before));
             progress.print(&now, settled, lost, &judge)?;
             // An ack that a start has cost is missed only when the next heartbeat is due.
             if judge.settled.is_none() || at < judge.services.heard_since + nanos(BEAT_INTERVAL) {
@@ -313,10 +292,7 @@ impl<'a> RunningSimulation<'a> {
     fn look(&mut self, counts: &mut SimulationCounts) -> anyhow::Result<()> {
         self.check_monitors()?;
         let services = self.simulation.hosts * self.plan.services.per_host;
-        counts
-            .scrape
-            .service_states
-            .resize(services as usize, State::Up);
+        counts.scrape.service_states.resize(services as usize, State::Up);
         counts.scrape.begin(&self.simulation);
         for monitor in &self.monitors {
             monitor.scrape(&self.simulation, &mut counts.scrape)?;
@@ -332,9 +308,7 @@ impl<'a> RunningSimulation<'a> {
         if let Some(agents) = &self.agents {
             counts.beats = BeatTraffic {
                 time: counts.usage.at,
-                counts: agents
-                    .counts()
-                    .context("the hosts' agents could not go on")?,
+                counts: agents.counts().context("the hosts' agents could not go on")?,
                 overflows: counts.scrape.counts.overflows,
                 cpu: Agents::cpu_time(),
             };
@@ -390,13 +364,8 @@ impl ProgressLines {
 
 /// Has every host answer at once.
 fn all_well(kernel: &mut SimulateKernel, simulation: &Simulation) -> anyhow::Result<()> {
-    let simulation = Simulation {
-        faulty: [0; HostRole::FAULTY.len()],
-        ..*simulation
-    };
-    kernel
-        .set(&simulation)
-        .context("telling the fleet what to do")
+    let simulation = Simulation { faulty: [0; HostRole::FAULTY.len()], ..*simulation };
+    kernel.set(&simulation).context("telling the fleet what to do")
 }
 
 /// Starts a monitor in each of these namespaces. They are a cluster if there are several, which has the key in the file.

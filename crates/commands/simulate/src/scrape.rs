@@ -60,9 +60,7 @@ impl Scrape {
     /// # Errors
     /// Errors of `text`, and lines that are not in the format.
     pub fn read(&mut self, fleet: &Simulation, text: impl BufRead) -> io::Result<()> {
-        metrics::read_some(text, &["state", "pings_total"], |sample| {
-            self.take(fleet, sample)
-        })
+        metrics::read_some(text, &["state", "pings_total"], |sample| self.take(fleet, sample))
     }
 
     fn take(&mut self, fleet: &Simulation, sample: &Sample<'_>) -> Option<()> {
@@ -71,9 +69,7 @@ impl Scrape {
             // STAMP has another port than the usual one, so it is a part of the name.
             let with_port = target.parse().map(|at: SocketAddr| at.ip());
             let ip: IpAddr = with_port.or_else(|_| target.parse()).ok()?;
-            fleet
-                .number(Address::from(ip))
-                .map(|number| number as usize)
+            fleet.number(Address::from(ip)).map(|number| number as usize)
         };
         let count = sample.value as u64;
         match sample.name {
@@ -177,10 +173,7 @@ heartprobe_pings_unsent_total 1e3
 
     #[test]
     fn foreign_metrics_are_an_error() {
-        for text in [
-            "nonsense\n",
-            "heartprobe_target_state{target=\"198.18.0.3\"} 1\n",
-        ] {
+        for text in ["nonsense\n", "heartprobe_target_state{target=\"198.18.0.3\"} 1\n"] {
             let mut scrape = Scrape::default();
             scrape.begin(&fleet());
             let read = scrape.read(&fleet(), text.as_bytes());

@@ -46,19 +46,11 @@ impl ServicePlan {
         let links = monitors.iter().enumerate().map(|(number, monitor)| {
             BeatLink::open(namespace, &wire(number), monitor, fleet.ends(number)[0])
         });
-        let links = links
-            .collect::<Result<_, _>>()
-            .context("opening AF_XDP sockets for the heartbeats")?;
-        let hosts: Vec<_> = (0..fleet.hosts)
-            .map(|host| simulation.address(host).ip())
-            .collect();
-        let agents = Agents::start(
-            namespace,
-            links,
-            Box::new(kernel.answers()?),
-            &hosts,
-            self.per_host,
-        );
+        let links =
+            links.collect::<Result<_, _>>().context("opening AF_XDP sockets for the heartbeats")?;
+        let hosts: Vec<_> = (0..fleet.hosts).map(|host| simulation.address(host).ip()).collect();
+        let agents =
+            Agents::start(namespace, links, Box::new(kernel.answers()?), &hosts, self.per_host);
         agents.map(Some).context("starting the hosts' agents")
     }
 
@@ -73,11 +65,7 @@ impl ServicePlan {
                 && (beat.service + 1).is_multiple_of(self.per_host)
                 && with_zombies.role(host) != HostRole::Well
                 && fleet.role(host) == HostRole::Well;
-            if is_dead {
-                Delivery::Stopped
-            } else {
-                delivery(&fleet, host, beat)
-            }
+            if is_dead { Delivery::Stopped } else { delivery(&fleet, host, beat) }
         }
     }
 }
@@ -124,15 +112,8 @@ impl BeatTraffic {
 
 impl fmt::Display for BeatTraffic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let AgentCounts {
-            beats,
-            repeats,
-            lost,
-            acks,
-            wrong_acks,
-            unacknowledged,
-            ..
-        } = self.counts;
+        let AgentCounts { beats, repeats, lost, acks, wrong_acks, unacknowledged, .. } =
+            self.counts;
         writeln!(
             f,
             "heartbeats {beats}, {:.0} a second; {repeats} repeats; {lost} lost as simulated",

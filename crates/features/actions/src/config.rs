@@ -41,23 +41,12 @@ pub struct ActionSettings {
 impl SectionSettings for ActionSettings {
     fn describe(&self, fleet: &Fleet, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(watchdog) = &self.watchdog {
-            writeln!(
-                f,
-                "watchdog: {} gets a request every minute",
-                watchdog.server()
-            )?;
+            writeln!(f, "watchdog: {} gets a request every minute", watchdog.server())?;
         }
         if self.rules.is_empty() {
             return Ok(());
         }
-        write!(
-            f,
-            "{}",
-            ActionReport {
-                rules: &self.rules,
-                fleet
-            }
-        )
+        write!(f, "{}", ActionReport { rules: &self.rules, fleet })
     }
 }
 
@@ -68,10 +57,7 @@ pub(super) const SECTION: Section = Section {
         let (top, mut names) = (file.field(problems), HashMap::new());
         let TopKeys { actions, watchdog } = TopKeys::of(&top);
         let rules = actions.list(|item| read_rule(item, file.groups, &mut names).map(Arc::new));
-        Arc::new(ActionSettings {
-            rules: rules.into(),
-            watchdog: Watchdog::read(&watchdog),
-        })
+        Arc::new(ActionSettings { rules: rules.into(), watchdog: Watchdog::read(&watchdog) })
     },
 };
 
@@ -121,14 +107,10 @@ fn read_name(field: &Field<'_>, names: &mut HashMap<Arc<str>, Place>) -> Option<
     // The name also becomes a file name and a word on command lines.
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
     if name.is_empty() || name.len() > 100 || !name.chars().all(is_plain) {
-        field.refuse(format!(
-            "invalid name {name:?}: expected up to 100 letters, digits, - and _"
-        ))
+        field.refuse(format!("invalid name {name:?}: expected up to 100 letters, digits, - and _"))
     } else if let Some(&first) = names.get(&name) {
         let first = field.problems.name(first);
-        field.refuse(format!(
-            "duplicate action {name}: already defined at {first}"
-        ))
+        field.refuse(format!("duplicate action {name}: already defined at {first}"))
     } else {
         names.insert(name.clone(), field.place);
         Some(name)

@@ -281,11 +281,7 @@ impl Director {
 
     /// Adds the saved orders of a rule to the known orders, and returns those.
     fn restore_orders(&self, rule: &ActionRule) -> Arc<SharedOrders> {
-        let known = if rule.action.takes_orders() {
-            &self.shared_orders
-        } else {
-            &self.own_orders
-        };
+        let known = if rule.action.takes_orders() { &self.shared_orders } else { &self.own_orders };
         for orders in self.storage.read_orders(&rule.name) {
             known.merge(orders);
         }
@@ -485,13 +481,9 @@ impl Director {
 
     /// Returns on what grounds this monitor may send anything right now.
     fn mandate(&self) -> Mandate {
-        let (term, now) = (
-            self.options.leadership.borrow().term(clock::boot_time()),
-            clock::monotonic(),
-        );
-        let stands_in = self
-            .leaderless
-            .is_some_and(|since| now >= since + STAND_IN_DELAY);
+        let (term, now) =
+            (self.options.leadership.borrow().term(clock::boot_time()), clock::monotonic());
+        let stands_in = self.leaderless.is_some_and(|since| now >= since + STAND_IN_DELAY);
         Mandate::new(term, stands_in, self.shared_orders.are_current(now))
     }
 
@@ -511,11 +503,7 @@ impl Director {
 
 /// Returns the webhook that a rule sends requests to, if any.
 fn webhook(runner: &RuleRunner) -> Option<&Webhook> {
-    runner
-        .rule
-        .action
-        .webhook()
-        .filter(|_| !runner.rule.dry_run)
+    runner.rule.action.webhook().filter(|_| !runner.rule.dry_run)
 }
 
 /// Has the orders of a rule written, if they have changed.

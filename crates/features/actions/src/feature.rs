@@ -49,32 +49,19 @@ impl Feature for Actions {
     }
 
     fn start(&mut self, monitor: &MonitorHandle, config: &FeatureConfig) -> anyhow::Result<Routes> {
-        let MonitorHandle {
-            live,
-            metrics,
-            leadership,
-            storage,
-            ..
-        } = monitor.clone();
+        let MonitorHandle { live, metrics, leadership, storage, .. } = monitor.clone();
         self.metrics = Some(metrics.clone());
         self.faults = live.extensions.board();
         let mut router = health::router(live.clone());
         // Without a storage folder nothing is carried out.
         if let Some(folder) = storage {
             router = router.merge(control::router(folder.clone(), live.maintenance.clone()));
-            let receipts = Arc::new(Receipts::new(
-                live.extensions.board(),
-                live.maintenance.clone(),
-            ));
+            let receipts =
+                Arc::new(Receipts::new(live.extensions.board(), live.maintenance.clone()));
             live.extensions.add(receipts.clone());
             live.extensions.add(live.extensions.board::<ActionNotes>());
             self.receipts = Some(receipts);
-            let options = ActionOptions {
-                live,
-                metrics,
-                leadership,
-                folder,
-            };
+            let options = ActionOptions { live, metrics, leadership, folder };
             let runtime = Handle::current();
             let director = Worker::with_duty("actions", Duty::Vital, END_TIMEOUT, move |inbox| {
                 direct(options, runtime, &inbox);
@@ -117,10 +104,8 @@ fn direct(options: ActionOptions, runtime: Handle, inbox: &mpsc::Receiver<Action
     // The disk may hang. Without a thread, the next start logs the warning.
     let _ = threads::start(move || storage::warn_of_removed(&folder, &known));
     // Without rules there are neither files nor metrics of them.
-    let Some(rules) = [first]
-        .into_iter()
-        .chain(supervisor::messages(inbox))
-        .find(|rules| !rules.is_empty())
+    let Some(rules) =
+        [first].into_iter().chain(supervisor::messages(inbox)).find(|rules| !rules.is_empty())
     else {
         return;
     };

@@ -71,8 +71,7 @@ impl Feature for ActionHistory {
             }
         };
         let both = async move { _ = tokio::join!(record, keep) };
-        self.tasks
-            .spawn(supervisor::task("action-history", Duty::Auxiliary, both));
+        self.tasks.spawn(supervisor::task("action-history", Duty::Auxiliary, both));
         Ok(Routes::default())
     }
 

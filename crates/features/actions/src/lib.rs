@@ -138,11 +138,7 @@ impl ActionRule {
             timeout: Duration::ZERO,
             shows_output: false,
         };
-        Self::sample(
-            name,
-            Trigger::Incidents(vec![Severity::Critical]),
-            Action::Command(nothing),
-        )
+        Self::sample(name, Trigger::Incidents(vec![Severity::Critical]), Action::Command(nothing))
     }
 }
 

@@ -51,11 +51,7 @@ impl ActionMetrics {
             "Orders that were carried out, failed, or were given up.",
         );
         Self {
-            active: gauges(
-                "heartprobe_action_active",
-                "Targets that a rule acts on.",
-                &["rule"],
-            ),
+            active: gauges("heartprobe_action_active", "Targets that a rule acts on.", &["rule"]),
             waiting: gauges(
                 "heartprobe_action_waiting",
                 "Targets with orders that have not succeeded yet.",

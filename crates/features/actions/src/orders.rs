@@ -207,10 +207,7 @@ impl Orders {
         now: Moment,
     ) -> bool {
         let subject = orders.newest.subject();
-        let has_failed = self
-            .all
-            .get(&subject)
-            .is_some_and(|known| known.orders.has_failed);
+        let has_failed = self.all.get(&subject).is_some_and(|known| known.orders.has_failed);
         let is_rescue = has_failed && orders.waiting.is_empty();
         if let Some(known) = self.all.get_mut(&subject).filter(|known| known.is_running) {
             if is_rescue {
@@ -249,11 +246,7 @@ impl Orders {
         }
         // Otherwise a leader with a wrong URL would have its followers page endlessly.
         let is_settled = is_rescue && orders.accepted_by != Some(ReceiverId::NOBODY);
-        let due = if orders.waiting.is_empty() {
-            repetition(repeat_in, now)
-        } else {
-            now
-        };
+        let due = if orders.waiting.is_empty() { repetition(repeat_in, now) } else { now };
         let mut scheduled = ScheduledOrders {
             has_begun: true,
             is_inherited: true,
@@ -366,10 +359,8 @@ impl Orders {
             result => result,
         };
         let waiting = &mut scheduled.orders.waiting;
-        let is_open_page = may_page
-            && waiting
-                .iter()
-                .all(|order| order.action == ActionPhase::Start);
+        let is_open_page =
+            may_page && waiting.iter().all(|order| order.action == ActionPhase::Start);
         let is_outdated = std::mem::take(&mut scheduled.is_obsolete)
             || waiting.len() > self.depth
             || !self.delivers_all && waiting.len() > 1 && waiting[0].action == ActionPhase::Start;
@@ -393,11 +384,7 @@ impl Orders {
         waiting.pop_front();
         scheduled.attempts = 0;
         scheduled.has_changed = true;
-        scheduled.due = if waiting.is_empty() {
-            repetition(repeat, now)
-        } else {
-            now
-        };
+        scheduled.due = if waiting.is_empty() { repetition(repeat, now) } else { now };
         scheduled.orders.has_failed &= !scheduled.orders.waiting.is_empty();
         if !is_start {
             scheduled.orders.accepted_by = self.receiver.map(|_| ReceiverId::NOBODY);
@@ -417,9 +404,7 @@ impl Orders {
     /// succeeds here.
     pub fn inherited(&self, subject: &Subject) -> Option<AdminState> {
         let scheduled = self.all.get(subject)?;
-        scheduled
-            .is_inherited
-            .then_some(scheduled.orders.operator_state)
+        scheduled.is_inherited.then_some(scheduled.orders.operator_state)
     }
 
     /// Records the operator's state that a successful order has found. Call it before [`Orders::finish`].
@@ -467,11 +452,7 @@ impl Orders {
         subject: &Subject,
         are_needless: impl Fn(&TargetOrders) -> bool,
     ) {
-        if let Some(queue) = self
-            .all
-            .get_mut(subject)
-            .filter(|queue| are_needless(&queue.orders))
-        {
+        if let Some(queue) = self.all.get_mut(subject).filter(|queue| are_needless(&queue.orders)) {
             queue.orders.waiting.truncate(queue.is_running.into());
             queue.is_obsolete |= queue.is_running;
         }
@@ -508,9 +489,7 @@ impl Orders {
 
     /// Returns the first waiting order of each target.
     pub fn next_waiting(&self) -> impl Iterator<Item = &ActionEvent> {
-        self.all
-            .values()
-            .filter_map(|scheduled| scheduled.orders.waiting.front())
+        self.all.values().filter_map(|scheduled| scheduled.orders.waiting.front())
     }
 
     /// Returns the targets with orders that have not succeeded yet.
@@ -523,9 +502,7 @@ impl Orders {
 
 /// Returns when an order is due that is repeated after `wait`, if at all.
 fn repetition(wait: Option<Duration>, now: Moment) -> Moment {
-    wait.map_or(NEVER, |wait| {
-        Moment(now.0.saturating_add(wait.as_nanos() as u64))
-    })
+    wait.map_or(NEVER, |wait| Moment(now.0.saturating_add(wait.as_nanos() as u64)))
 }
 
 /// Returns whether the next of these orders may be carried out. A start waits until it `still_holds`; an end never waits.

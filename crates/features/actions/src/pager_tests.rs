@@ -20,10 +20,7 @@ fn play(hosts: u32, seed: u64) -> Score {
         topology: vec!["site".into(), "rack".into()],
         ..IncidentSettings::default()
     };
-    let locale = Locale {
-        zone: TimeZone::UTC,
-        url: String::new(),
-    };
+    let locale = Locale { zone: TimeZone::UTC, url: String::new() };
     let mut replay = Replay::new(&week.layout.fleet(&[]), settings, locale, 0);
     let (mut pagers, mut outages) = (Pagers::new(), week.outages.iter().peekable());
     for (time, extra) in week.reloads.iter().chain([&(week::END, Vec::new())]) {
@@ -45,9 +42,7 @@ fn play(hosts: u32, seed: u64) -> Score {
         }
         score
     });
-    scores
-        .max_by_key(|score| (score.faults.len(), score.pages))
-        .unwrap()
+    scores.max_by_key(|score| (score.faults.len(), score.pages)).unwrap()
 }
 
 fn check(weeks: &[(u32, u64)]) {
@@ -59,17 +54,9 @@ fn check(weeks: &[(u32, u64)]) {
         total.add(&score);
     }
     eprintln!("all: {total}");
-    assert!(
-        total.faults.is_empty(),
-        "{}\n{}",
-        total.faults.join("\n"),
-        total.noisy.join("\n")
-    );
+    assert!(total.faults.is_empty(), "{}\n{}", total.faults.join("\n"), total.noisy.join("\n"));
     let total_text = format!("{total}\n{}", total.noisy.join("\n"));
-    assert!(
-        total.shared.within(3) >= 0.9 && total.all.within(3) >= 0.99,
-        "{total_text}"
-    );
+    assert!(total.shared.within(3) >= 0.9 && total.all.within(3) >= 0.99, "{total_text}");
     assert!(total.at_once.within(1) >= 0.9, "{total_text}");
     // The fifth rack must page by itself only if half of its site is down by then.
     assert!(total.five_racks.within(4) >= 0.5, "{total_text}");

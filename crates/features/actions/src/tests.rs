@@ -75,37 +75,23 @@ impl Actor {
     fn poll(&mut self, now: Moment) {
         let overview = self.live.overview();
         self.observation.follow(&overview.fleet, now);
-        self.runner
-            .poll(&overview, &Origins::new(), &self.observation, now);
+        self.runner.poll(&overview, &Origins::new(), &self.observation, now);
     }
 
     /// Returns the orders to be carried out.
     fn start(&mut self, term: Option<Term>, now: Moment) -> Vec<ActionEvent> {
         let overview = self.live.overview();
-        self.runner
-            .start(
-                term,
-                usize::MAX,
-                &overview,
-                &self.observation,
-                |_| false,
-                now,
-            )
-            .concat()
+        self.runner.start(term, usize::MAX, &overview, &self.observation, |_| false, now).concat()
     }
 
     /// Does at `now` what its director does, as the leader. Returns the orders that were carried out, or have failed.
     fn act(&mut self, succeeded: bool, now: Moment) -> Vec<ActionEvent> {
-        let term = Term {
-            token: None,
-            until: BootTime(u64::MAX),
-        };
+        let term = Term { token: None, until: BootTime(u64::MAX) };
         self.poll(now);
         let started = self.start(Some(term), now);
         for event in &started {
-            let result = succeeded
-                .then_some(())
-                .ok_or(crate::orders::delivery::FailureKind::Transient);
+            let result =
+                succeeded.then_some(()).ok_or(crate::orders::delivery::FailureKind::Transient);
             self.runner.finish(&[event.subject()], result, 1.0, now);
         }
         started
@@ -115,18 +101,10 @@ impl Actor {
 /// Returns the hosts that have a verdict, in one group. They are called by their numbers.
 fn fleet_of(verdicts: [Option<State>; HOSTS]) -> Fleet {
     let target = |(host, verdict): (usize, &Option<State>)| {
-        verdict.map(|_| Target {
-            name: Name::Given(host.to_string().into()),
-            ..Target::default()
-        })
+        verdict.map(|_| Target { name: Name::Given(host.to_string().into()), ..Target::default() })
     };
     Fleet {
-        groups: vec![Group {
-            name: "web".into(),
-            labels: [].into(),
-            gone: false,
-            min_up: None,
-        }],
+        groups: vec![Group { name: "web".into(), labels: [].into(), gone: false, min_up: None }],
         classes: vec![Class {
             interval: Duration::from_millis(INTERVAL),
             timeout: Duration::from_millis(INTERVAL),
@@ -144,10 +122,7 @@ fn restart_rule() -> Arc<ActionRule> {
         scope: Scope::default(),
         states: vec![State::Dead.into()],
         wait: Duration::from_millis(WAIT),
-        limits: ActionLimits {
-            at_most: 50,
-            per_minute: 60,
-        },
+        limits: ActionLimits { at_most: 50, per_minute: 60 },
         dry_run: false,
         sends_output: false,
         repeat: Some(Duration::from_secs(10)),
@@ -321,10 +296,7 @@ fn nothing_is_done_again_to_a_host_that_answers_or_is_in_maintenance() {
     // What has succeeded is repeated, what has failed is tried again.
     for succeeded in [true, false] {
         let mut actors = actions.clone().map(|action| {
-            let rule = ActionRule {
-                action,
-                ..ActionRule::clone(&rule)
-            };
+            let rule = ActionRule { action, ..ActionRule::clone(&rule) };
             let mut actor = Actor::new(&rule.into(), Vec::new());
             actor.runner.leads = true;
             actor.live.published.flapping.set(RowIndex(0), true);
@@ -349,10 +321,7 @@ fn nothing_is_done_again_to_a_host_that_answers_or_is_in_maintenance() {
             verdicts[0] = Some(state);
             let acted = actors.each_mut().map(|actor| {
                 if let Some(ended) = maintenance_ended {
-                    let window = MaintenanceWindow {
-                        ended,
-                        ..maintenance.clone()
-                    };
+                    let window = MaintenanceWindow { ended, ..maintenance.clone() };
                     assert!(actor.live.maintenance.add(window));
                 }
                 actor.observe(verdicts, now * 1_000);
@@ -394,16 +363,10 @@ fn changed_label_ends_what_was_done_and_begins_anew() {
         told
     };
     assert!(told("b1", State::Dead, 20_000).is_empty(), "not for long");
-    assert_eq!(
-        told("b1", State::Dead, 23_000),
-        ["set server b1/0 state maint"]
-    );
+    assert_eq!(told("b1", State::Dead, 23_000), ["set server b1/0 state maint"]);
     assert_eq!(
         told("b2", State::Dead, 24_000),
         ["set server b1/0 state ready", "set server b2/0 state maint"]
     );
-    assert_eq!(
-        told("b3", State::Up, 25_000),
-        ["set server b2/0 state ready"]
-    );
+    assert_eq!(told("b3", State::Up, 25_000), ["set server b2/0 state ready"]);
 }

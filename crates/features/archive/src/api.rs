@@ -58,18 +58,15 @@ pub(crate) fn router(readers: CurrentReaders) -> Router<Arc<WebState>> {
 
 fn configured(readers: &CurrentReaders) -> Result<Arc<Readers>, Problem> {
     let none = "this monitor has no archive; add the key archive to its configuration, see docs/reference/archive.md";
-    readers
-        .borrow()
-        .clone()
-        .ok_or_else(|| Problem(StatusCode::NOT_FOUND, none.to_owned()))
+    readers.borrow().clone().ok_or_else(|| Problem(StatusCode::NOT_FOUND, none.to_owned()))
 }
 
 /// Refuses what the database cannot compare.
 fn check_group(group: Option<&str>) -> Result<(), Problem> {
     match group {
-        Some(name) if name.contains('\0') => Err(Problem::bad_request(
-            "group: expected the name of a group".to_owned(),
-        )),
+        Some(name) if name.contains('\0') => {
+            Err(Problem::bad_request("group: expected the name of a group".to_owned()))
+        }
         _ => Ok(()),
     }
 }
@@ -86,11 +83,7 @@ async fn document(
             database.run(statement, &parameters).await
         })
     });
-    Ok((
-        [(header::CONTENT_TYPE, "application/json")],
-        text.await? + "\n",
-    )
-        .into_response())
+    Ok(([(header::CONTENT_TYPE, "application/json")], text.await? + "\n").into_response())
 }
 
 async fn get_clusters(Extension(readers): Extension<CurrentReaders>) -> Result<Response, Problem> {
@@ -136,10 +129,7 @@ async fn get_report(
         (_, AnswerFormat::Csv) => {
             let missing = report.missing.take();
             let text = csv::csv(&report.csv_rows().collect::<Vec<_>>());
-            Ok(csv::stream(
-                futures_util::stream::iter([Ok(text)]),
-                missing.as_deref(),
-            ))
+            Ok(csv::stream(futures_util::stream::iter([Ok(text)]), missing.as_deref()))
         }
     }
 }

@@ -73,19 +73,13 @@ impl Archiver {
     }
 
     fn own_cluster(&self) -> OwnCluster<'_> {
-        OwnCluster {
-            name: &self.settings.cluster,
-            identity: self.history.live.identity.id(),
-        }
+        OwnCluster { name: &self.settings.cluster, identity: self.history.live.identity.id() }
     }
 
     /// Returns when the connection fails, or this monitor stops writing.
     async fn use_connection(&self) -> Result<(), ArchiveError> {
         let interval = self.settings.interval();
-        let limits = Limits {
-            answer: ANSWER_TIMEOUT,
-            idle: interval * (BREAK + 1),
-        };
+        let limits = Limits { answer: ANSWER_TIMEOUT, idle: interval * (BREAK + 1) };
         let database = Database::connect(&self.settings, limits).await?;
         let (role, cluster) = self.wait_for_turn(&database).await?;
         // This creates the row with the cursor.
@@ -163,11 +157,7 @@ impl Archiver {
             }
             let pause;
             (identity, pause) = self.beat(database, cluster).await?;
-            steady = if pause < interval * BREAK {
-                steady + pause
-            } else {
-                Duration::ZERO
-            };
+            steady = if pause < interval * BREAK { steady + pause } else { Duration::ZERO };
             heartbeat::mark_silent(database, steady).await?;
             let own = self.own_cluster();
             let rows = heartbeat::look(database, &own, &self.board).await?;
@@ -185,12 +175,7 @@ impl Archiver {
             self.board.note(Task::Upload, result.as_ref().err());
             self.board.note(Task::Rows, upload.refusal().as_ref());
             // A large history is not read without a pause.
-            sleep(
-                self.settings
-                    .interval()
-                    .max(began.elapsed().min(ANSWER_TIMEOUT)),
-            )
-            .await;
+            sleep(self.settings.interval().max(began.elapsed().min(ANSWER_TIMEOUT))).await;
         }
     }
 }

@@ -60,9 +60,7 @@ impl Status {
 
     fn problem(&self) -> Option<String> {
         let overdue = (self.delay() >= OVERDUE).then_some("see the log of the leader");
-        let delaying = self.errors[..Task::Name as usize]
-            .iter()
-            .find_map(Option::as_deref);
+        let delaying = self.errors[..Task::Name as usize].iter().find_map(Option::as_deref);
         let Some(why) = delaying.or(overdue) else {
             return self.error().map(str::to_owned);
         };
@@ -73,10 +71,7 @@ impl Status {
 
 impl ArchiveBoard {
     pub const fn new(incidents: Arc<IncidentBoard>) -> Self {
-        Self {
-            incidents,
-            status: Mutex::new(None),
-        }
+        Self { incidents, status: Mutex::new(None) }
     }
 
     fn status(&self) -> MutexGuard<'_, Option<Status>> {
@@ -131,10 +126,7 @@ impl ArchiveBoard {
             incident.headline.kind == IncidentKind::Cluster && incident.recovered.is_none()
         });
         open.filter_map(|incident| {
-            Some((
-                incident.headline.scope.finding()?.to_owned(),
-                incident.headline.since,
-            ))
+            Some((incident.headline.scope.finding()?.to_owned(), incident.headline.since))
         })
         .collect()
     }
@@ -144,10 +136,7 @@ fn finding((cluster, since): SilentCluster) -> Finding {
     let time = WrittenTime::new(since, &TimeZone::UTC, true);
     Finding {
         kind: IncidentKind::Cluster,
-        summary: format!(
-            "cluster {cluster} has not written to the archive since {}",
-            time.text
-        ),
+        summary: format!("cluster {cluster} has not written to the archive since {}", time.text),
         id: cluster.clone(),
         name: cluster,
         hosts: 1,
@@ -163,10 +152,8 @@ fn finding((cluster, since): SilentCluster) -> Finding {
 
 impl Extension for ArchiveBoard {
     fn write_series(&self, text: &mut Text<'_>) -> io::Result<()> {
-        let figures = self
-            .status()
-            .as_ref()
-            .map(|status| (status.error().is_none(), status.delay()));
+        let figures =
+            self.status().as_ref().map(|status| (status.error().is_none(), status.delay()));
         for (name, help, value) in [
             (
                 "heartprobe_archive_up",

@@ -19,8 +19,5 @@ impl UrlError {
 
 /// Monitors of 0.3.0 hand this report unchanged to commands that fail on a newer kind.
 pub(crate) fn stored_report(incident: &Incident) -> IncidentReport {
-    IncidentReport {
-        kind: Release::V0_3.stand_in(incident.headline.kind),
-        ..incident.into()
-    }
+    IncidentReport { kind: Release::V0_3.stand_in(incident.headline.kind), ..incident.into() }
 }

@@ -82,8 +82,7 @@ fn read(field: &Field<'_>) -> Option<ArchiveSettings> {
     let servers = keys.url.parse(|url| {
         Servers::parse(url, keys.tls_config.is_given()).map_err(|error| error.to_string())
     });
-    keys.cluster
-        .required("write a name that no other cluster has, such as fra");
+    keys.cluster.required("write a name that no other cluster has, such as fra");
     let cluster = keys.cluster.text();
     if let Some(name) = cluster.filter(|name| !is_cluster_name(name)) {
         keys.cluster.report(format!(
@@ -103,10 +102,7 @@ fn read(field: &Field<'_>) -> Option<ArchiveSettings> {
     Some(ArchiveSettings {
         password_file: password.and_then(|_| keys.password_file.file()),
         retention: keys.retention.duration(&RETENTIONS).unwrap_or(RETENTION),
-        silent_after: keys
-            .silent_after
-            .duration(&SILENCES)
-            .unwrap_or(SILENT_AFTER),
+        silent_after: keys.silent_after.duration(&SILENCES).unwrap_or(SILENT_AFTER),
         servers: servers?,
         cluster: cluster?.to_owned(),
         tls: tls.unwrap_or_default(),
@@ -139,11 +135,7 @@ mod tests {
             ("[::1]/hp", "", false),
             ("%2Frun%2Fpostgresql/hp", "", false),
             ("localhost/hp?sslmode=verify-full", "", true),
-            (
-                "localhost/hp",
-                "tls_config: {insecure_skip_verify: true}",
-                true,
-            ),
+            ("localhost/hp", "tls_config: {insecure_skip_verify: true}", true),
         ] {
             let section =
                 read(&format!("url: 'postgres://hp@{url}', cluster: fra, {more}")).unwrap();
@@ -156,36 +148,15 @@ mod tests {
         for (section, said) in [
             ("cluster: fra", "archive.url: missing"),
             ("url: 'postgres://hp@db/hp'", "archive.cluster: missing"),
-            (
-                "url: 'postgres://hp@db', cluster: 'a b'",
-                "archive.cluster: invalid name",
-            ),
+            ("url: 'postgres://hp@db', cluster: 'a b'", "archive.cluster: invalid name"),
             ("url: 'mysql://hp:sesame@db'", "archive.url: invalid URL"),
-            (
-                "url: 'postgres://hp:sesame@db'",
-                "name that in password_file",
-            ),
-            (
-                "url: 'postgres://hp:sesame@db:port'",
-                "archive.url: invalid URL",
-            ),
+            ("url: 'postgres://hp:sesame@db'", "name that in password_file"),
+            ("url: 'postgres://hp:sesame@db:port'", "archive.url: invalid URL"),
             ("url: 'postgres://db/hp'", "lacks the user"),
-            (
-                "url: 'postgres://hp@db?sslmode=prefer'",
-                "sslmode is not supported",
-            ),
-            (
-                "url: 'postgres://hp@db?sslmode=disable', tls_config: {}",
-                "contradicts",
-            ),
-            (
-                "password_file: sesame",
-                "archive.password_file: there is no such file",
-            ),
-            (
-                "password_file: /dev/null",
-                "archive.password_file: the file is empty",
-            ),
+            ("url: 'postgres://hp@db?sslmode=prefer'", "sslmode is not supported"),
+            ("url: 'postgres://hp@db?sslmode=disable', tls_config: {}", "contradicts"),
+            ("password_file: sesame", "archive.password_file: there is no such file"),
+            ("password_file: /dev/null", "archive.password_file: the file is empty"),
             ("tls_config: {ca_file: none.pem}", "archive.tls_config: "),
             ("retention: 1h", "archive.retention: 1h is out of range"),
         ] {

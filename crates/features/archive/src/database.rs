@@ -47,16 +47,10 @@ fn read_credentials(settings: &ArchiveSettings) -> anyhow::Result<(Servers, Tls)
     let mut servers = settings.servers.clone();
     if let Some(file) = &settings.password_file {
         let password = read_secret(file).with_context(|| file.display().to_string())?;
-        anyhow::ensure!(
-            !password.trim().is_empty(),
-            "{}: {NO_PASSWORD}",
-            file.display()
-        );
+        anyhow::ensure!(!password.trim().is_empty(), "{}: {NO_PASSWORD}", file.display());
         servers.options.password(password);
     }
-    let tls = settings
-        .has_tls()
-        .then(|| settings.tls.config(settings.tls.verifier()?));
+    let tls = settings.has_tls().then(|| settings.tls.config(settings.tls.verifier()?));
     let tls = Tls::new(tls.transpose()?, servers.options.get_ssl_negotiation());
     Ok((servers, tls))
 }
@@ -71,11 +65,7 @@ impl Database {
         let (servers, tls) = credentials.map_err(ArchiveError::Credentials)?;
         let connected = timeout(limit, Box::pin(servers.connect(tls))).await;
         let (client, connection) = connected.map_err(|_| ArchiveError::Timeout(limit))??;
-        let database = Self {
-            client,
-            limit,
-            connection: tokio::spawn(connection),
-        };
+        let database = Self { client, limit, connection: tokio::spawn(connection) };
         let version = "SELECT (current_setting('server_version_num')::int / 10000)::text";
         if let old @ ..OLDEST_SERVER = database.ask(version, &[]).await? {
             return Err(ArchiveError::OldServer(old));
@@ -98,17 +88,11 @@ impl Database {
         statement: &'static str,
         parameters: &[&str],
     ) -> Result<String, ArchiveError> {
-        let parameters: Vec<_> = parameters
-            .iter()
-            .map(|value| (value as &(dyn ToSql + Sync), Type::TEXT))
-            .collect();
+        let parameters: Vec<_> =
+            parameters.iter().map(|value| (value as &(dyn ToSql + Sync), Type::TEXT)).collect();
         let rows = timeout(self.limit, self.client.query_typed(statement, &parameters)).await;
         let rows = rows.map_err(|_| ArchiveError::Timeout(self.limit))??;
-        let value: Option<String> = rows
-            .first()
-            .map(|row| row.try_get(0))
-            .transpose()?
-            .flatten();
+        let value: Option<String> = rows.first().map(|row| row.try_get(0)).transpose()?.flatten();
         Ok(value.unwrap_or_else(|| "null".to_owned()))
     }
 
@@ -118,9 +102,7 @@ impl Database {
         statement: &'static str,
         parameters: &[&str],
     ) -> Result<T, ArchiveError> {
-        Ok(serde_json::from_str(
-            &self.run(statement, parameters).await?,
-        )?)
+        Ok(serde_json::from_str(&self.run(statement, parameters).await?)?)
     }
 
     /// Runs several statements without parameters.
@@ -134,10 +116,7 @@ impl Database {
 pub(crate) fn json(value: &impl Serialize) -> Result<String, ArchiveError> {
     let text = serde_json::to_string(value)?;
     // What follows an escaped backslash is no escape.
-    let parts: Vec<_> = text
-        .split(r"\\")
-        .map(|part| part.replace(r"\u0000", "\u{fffd}"))
-        .collect();
+    let parts: Vec<_> = text.split(r"\\").map(|part| part.replace(r"\u0000", "\u{fffd}")).collect();
     Ok(parts.join(r"\\"))
 }
 

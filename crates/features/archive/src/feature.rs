@@ -67,13 +67,7 @@ impl Archive {
         let Some(storage) = &monitor.storage else {
             return Ok(());
         };
-        if self
-            .readers
-            .borrow()
-            .as_ref()
-            .map(|readers| &readers.settings)
-            == settings.as_ref()
-        {
+        if self.readers.borrow().as_ref().map(|readers| &readers.settings) == settings.as_ref() {
             return Ok(());
         }
         self.thread = None;
@@ -112,10 +106,7 @@ impl Feature for Archive {
     fn start(&mut self, monitor: &MonitorHandle, config: &FeatureConfig) -> anyhow::Result<Routes> {
         self.monitor = Some(monitor.clone());
         self.configure(config)?;
-        Ok(Routes {
-            router: api::router(self.readers.subscribe()),
-            views: vec![VIEW],
-        })
+        Ok(Routes { router: api::router(self.readers.subscribe()), views: vec![VIEW] })
     }
 
     fn reload(&mut self, config: &FeatureConfig) {

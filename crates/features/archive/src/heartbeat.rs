@@ -49,9 +49,8 @@ pub(crate) async fn beat(
     let url = live.incidents.page_url.get().map_or("", String::as_str);
     let silent_after = settings.silent_after.as_secs_f64().to_string();
     let hosts = json(&count(live))?;
-    let pause: Option<u64> = database
-        .ask(BEAT, &[cluster, url, &hosts, &silent_after, identity])
-        .await?;
+    let pause: Option<u64> =
+        database.ask(BEAT, &[cluster, url, &hosts, &silent_after, identity]).await?;
     Ok(pause.map_or(Duration::MAX, Duration::from_millis))
 }
 
@@ -85,9 +84,7 @@ pub(crate) async fn look(
     };
     let own_row = own.row(&rows);
     let name = own_row.map_or(own.name, |row| &row.name);
-    let silent = rows
-        .iter()
-        .filter(|row| row.silent && !row.retired && row.name != name);
+    let silent = rows.iter().filter(|row| row.silent && !row.retired && row.name != name);
     let silent = silent.map(|row| (row.name.clone(), row.seen)).collect();
     board.update(own_row.and_then(|row| row.archived), silent);
     let namesake = own.namesake(&rows).filter(|row| row.name != name);

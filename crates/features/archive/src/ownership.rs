@@ -47,10 +47,7 @@ pub(crate) struct Claim {
 
 impl Claim {
     fn of(name: &str) -> Self {
-        Self {
-            name: name.to_owned(),
-            renames: Vec::new(),
-        }
+        Self { name: name.to_owned(), renames: Vec::new() }
     }
 }
 
@@ -67,15 +64,12 @@ impl OwnCluster<'_> {
     /// Returns the row with this identity, or else the row with this name.
     pub fn row<'r>(&self, rows: &'r [ClusterRow]) -> Option<&'r ClusterRow> {
         let fit = |row: &&ClusterRow| (self.owns(row), row.name == self.name);
-        rows.iter()
-            .filter(|row| fit(row) != (false, false))
-            .max_by_key(fit)
+        rows.iter().filter(|row| fit(row) != (false, false)).max_by_key(fit)
     }
 
     /// Returns the row with this name, if it belongs to another cluster that is not retired.
     pub fn namesake<'r>(&self, rows: &'r [ClusterRow]) -> Option<&'r ClusterRow> {
-        rows.iter()
-            .find(|row| row.name == self.name && !row.retired && !self.owns(row))
+        rows.iter().find(|row| row.name == self.name && !row.retired && !self.owns(row))
     }
 }
 
@@ -98,37 +92,24 @@ impl WriterWatch {
     pub fn poll(&mut self, rows: &[ClusterRow]) {
         self.polls += 1;
         for row in rows {
-            let first = Activity {
-                seen: row.seen,
-                ..Activity::default()
-            };
+            let first = Activity { seen: row.seen, ..Activity::default() };
             let follow = |known: &mut Activity| {
                 if known.seen == row.seen {
                     known.polls_since_beat += 1;
                 } else {
-                    *known = Activity {
-                        beats: known.beats + 1,
-                        ..first
-                    };
+                    *known = Activity { beats: known.beats + 1, ..first };
                 }
             };
-            self.rows
-                .entry(row.name.clone())
-                .and_modify(follow)
-                .or_insert(first);
+            self.rows.entry(row.name.clone()).and_modify(follow).or_insert(first);
         }
     }
 
     fn is_absent(&self, row: &ClusterRow) -> bool {
-        self.rows
-            .get(&row.name)
-            .is_some_and(|row| row.polls_since_beat >= POLLS_OF_ABSENCE)
+        self.rows.get(&row.name).is_some_and(|row| row.polls_since_beat >= POLLS_OF_ABSENCE)
     }
 
     fn is_rival(&self, row: &ClusterRow) -> bool {
-        self.rows
-            .get(&row.name)
-            .is_some_and(|row| row.beats >= BEATS_OF_A_RIVAL)
+        self.rows.get(&row.name).is_some_and(|row| row.beats >= BEATS_OF_A_RIVAL)
     }
 
     /// Returns what the leader should claim; `None`: it must watch for longer.
@@ -187,19 +168,13 @@ mod tests {
             rows = table.iter().map(row).collect();
             watch.poll(&rows);
         }
-        let own = OwnCluster {
-            name: "fra",
-            identity: "own".into(),
-        };
+        let own = OwnCluster { name: "fra", identity: "own".into() };
         let describe = |Claim { name, renames }| {
             let steps = renames.iter().map(|names| names.join(">"));
             steps.chain([name]).collect::<Vec<_>>().join(" ")
         };
-        [
-            watch.claim_of_leader(&own, &rows),
-            watch.claim_of_follower(&own, &rows),
-        ]
-        .map(|claim| claim.map(describe).unwrap_or_default())
+        [watch.claim_of_leader(&own, &rows), watch.claim_of_follower(&own, &rows)]
+            .map(|claim| claim.map(describe).unwrap_or_default())
     }
 
     #[test]
@@ -232,9 +207,6 @@ mod tests {
     fn renamed_cluster_takes_its_row_along_but_a_clone_does_not() {
         assert_eq!(claims(&[["ams", "own", "quiet"]], 1)[0], "ams>fra fra");
         assert_eq!(claims(&[["ams", "own", "beats"]], 3)[0], "fra");
-        assert_eq!(
-            claims(&[["fra", "own", "quiet"], ["ams", "own", "quiet"]], 9)[0],
-            "fra"
-        );
+        assert_eq!(claims(&[["fra", "own", "quiet"], ["ams", "own", "quiet"]], 9)[0], "fra");
     }
 }

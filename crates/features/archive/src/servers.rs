@@ -161,10 +161,7 @@ impl Servers {
         if options.get_connect_timeout().is_none() {
             options.connect_timeout(CONNECT_TIMEOUT);
         }
-        Ok(Self {
-            options,
-            list: Ok(list),
-        })
+        Ok(Self { options, list: Ok(list) })
     }
 
     /// Connects to the first server that works. The caller limits the time of the last one.
@@ -172,10 +169,7 @@ impl Servers {
         self,
         tls: Tls,
     ) -> Result<(Client, Connection<Socket, Encrypted>), ArchiveError> {
-        let turn = *self
-            .options
-            .get_connect_timeout()
-            .unwrap_or(&CONNECT_TIMEOUT);
+        let turn = *self.options.get_connect_timeout().unwrap_or(&CONNECT_TIMEOUT);
         let limit = |is_last| if is_last { Duration::MAX } else { turn };
         let mut list = self.list?;
         let count = list.len();
@@ -189,9 +183,7 @@ impl Servers {
             let Ok(resolved) = resolved.await else {
                 continue;
             };
-            let addresses = resolved
-                .map_err(|error| failure = error)
-                .unwrap_or_default();
+            let addresses = resolved.map_err(|error| failure = error).unwrap_or_default();
             for (place, address) in (1..).zip(&addresses) {
                 let is_last = number == count && place == addresses.len();
                 match timeout(limit(is_last), address.connect(tls.clone())).await {
@@ -214,10 +206,7 @@ mod tests {
         for (url, said) in [
             ("db?port=1,2", "number of ports"),
             ("a,b?hostaddr=::1", "number of addresses"),
-            (
-                "db?sslmode=disable&channel_binding=require",
-                "contradicts channel_binding",
-            ),
+            ("db?sslmode=disable&channel_binding=require", "contradicts channel_binding"),
         ] {
             let servers = Servers::parse(&format!("postgres://hp@{url}"), false).unwrap();
             let error = ArchiveError::from(servers.list.unwrap_err()).to_string();
@@ -240,10 +229,7 @@ mod tests {
                 Servers::parse(&format!("postgres://{url}"), false).unwrap();
             let ports: Vec<_> = list.unwrap().iter().map(|server| server.port).collect();
             assert_eq!(ports, expected, "{url}");
-            assert_eq!(
-                (options.get_user(), options.get_dbname()),
-                (Some("hp"), Some("db"))
-            );
+            assert_eq!((options.get_user(), options.get_dbname()), (Some("hp"), Some("db")));
             assert!(options.get_hosts().is_empty() && options.get_ports().is_empty());
         }
     }

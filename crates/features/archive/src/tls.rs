@@ -43,40 +43,12 @@ fn signature_hash(certificate: &[u8]) -> Option<&'static Algorithm> {
     /// Only the version and a serial number of 20 bytes precede the signature's algorithm.
     const MAX_OFFSET: usize = 48;
     let known = [
-        (
-            &SHA256,
-            [
-                alg_id::ECDSA_SHA256,
-                alg_id::RSA_PKCS1_SHA256,
-                alg_id::RSA_PSS_SHA256,
-            ],
-        ),
-        (
-            &SHA384,
-            [
-                alg_id::ECDSA_SHA384,
-                alg_id::RSA_PKCS1_SHA384,
-                alg_id::RSA_PSS_SHA384,
-            ],
-        ),
-        (
-            &SHA512,
-            [
-                alg_id::ECDSA_SHA512,
-                alg_id::RSA_PKCS1_SHA512,
-                alg_id::RSA_PSS_SHA512,
-            ],
-        ),
+        (&SHA256, [alg_id::ECDSA_SHA256, alg_id::RSA_PKCS1_SHA256, alg_id::RSA_PSS_SHA256]),
+        (&SHA384, [alg_id::ECDSA_SHA384, alg_id::RSA_PKCS1_SHA384, alg_id::RSA_PSS_SHA384]),
+        (&SHA512, [alg_id::ECDSA_SHA512, alg_id::RSA_PKCS1_SHA512, alg_id::RSA_PSS_SHA512]),
     ];
-    let has = |id: &[u8]| {
-        certificate
-            .windows(id.len())
-            .take(MAX_OFFSET)
-            .any(|bytes| bytes == id)
-    };
-    known
-        .into_iter()
-        .find_map(|(hash, ids)| ids.iter().any(|id| has(id)).then_some(hash))
+    let has = |id: &[u8]| certificate.windows(id.len()).take(MAX_OFFSET).any(|bytes| bytes == id);
+    known.into_iter().find_map(|(hash, ids)| ids.iter().any(|id| has(id)).then_some(hash))
 }
 
 /// The handshake with one host.
@@ -93,10 +65,7 @@ impl MakeTlsConnect<Socket> for Tls {
     type Error = io::Error;
 
     fn make_tls_connect(&mut self, host: &str) -> io::Result<Handshake> {
-        Ok(Handshake {
-            config: self.0.clone(),
-            host: host.to_owned(),
-        })
+        Ok(Handshake { config: self.0.clone(), host: host.to_owned() })
     }
 }
 
@@ -109,10 +78,7 @@ impl TlsConnect<Socket> for Handshake {
         Box::pin(async move {
             let config = self.config.ok_or(io::ErrorKind::Unsupported)?;
             let name = ServerName::try_from(self.host).map_err(io::Error::other)?;
-            TlsConnector::from(config)
-                .connect(name, socket)
-                .await
-                .map(Encrypted)
+            TlsConnector::from(config).connect(name, socket).await.map(Encrypted)
         })
     }
 }

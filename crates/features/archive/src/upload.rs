@@ -95,17 +95,12 @@ impl Cursor {
             self.before_damage = None;
             return self.inherited;
         }
-        self.inherited
-            .max(*self.before_damage.get_or_insert(self.archived))
+        self.inherited.max(*self.before_damage.get_or_insert(self.archived))
     }
 
     /// The same for a past day, which was archived before it lost a part or its copies.
     fn past_correctable_since(&self, is_whole: bool, outline: &HistoryOutline) -> u64 {
-        let intact_since = if is_whole {
-            outline.copies_since
-        } else {
-            self.archived
-        };
+        let intact_since = if is_whole { outline.copies_since } else { self.archived };
         self.inherited.max(intact_since)
     }
 }
@@ -118,11 +113,7 @@ impl<'a> Upload<'a> {
         history: &'a LocalHistory,
     ) -> Self {
         Self {
-            writer: Writer {
-                database,
-                cluster,
-                refusal: RefCell::default(),
-            },
+            writer: Writer { database, cluster, refusal: RefCell::default() },
             settings,
             history,
             incidents: IncidentUpload::new(settings.silent_after),
@@ -136,11 +127,7 @@ impl<'a> Upload<'a> {
 
     /// Returns a row that was left out since the last audit of the whole history began.
     pub fn refusal(&self) -> Option<ArchiveError> {
-        self.writer
-            .refusal
-            .borrow()
-            .clone()
-            .map(ArchiveError::Refused)
+        self.writer.refusal.borrow().clone().map(ArchiveError::Refused)
     }
 
     /// Returns the time before which ended outages and incidents expire.
@@ -150,9 +137,7 @@ impl<'a> Upload<'a> {
 
     /// Uploads what is new, and continues the audit.
     pub async fn run(&mut self) -> Result<(), ArchiveError> {
-        let Writer {
-            database, cluster, ..
-        } = self.writer;
+        let Writer { database, cluster, .. } = self.writer;
         let identity = self.history.live.identity.id();
         let row: Option<[u64; 3]> = database.ask(CURSOR, &[cluster, &identity]).await?;
         // The next heartbeat finds out which row this cluster has after a restore.
@@ -170,9 +155,7 @@ impl<'a> Upload<'a> {
         }
         (self.cursor.archived, self.cursor.inherited) = (archived, inherited);
         // First, because a full disk needs it most.
-        database
-            .run(EXPIRE, &[cluster, &self.expiry().to_string()])
-            .await?;
+        database.run(EXPIRE, &[cluster, &self.expiry().to_string()]).await?;
 
         // Incidents are written even while the folder of events fails.
         let first = self.plan_audit(now).await;
@@ -184,9 +167,7 @@ impl<'a> Upload<'a> {
         let recent = midnight(recent.max(now.saturating_sub(MAX_AGE)));
         // The cache of written outages is empty after an error.
         let mut outages = std::mem::take(&mut self.outages);
-        let Some(coverage) = self
-            .compare_outages(&mut outages, recent..u64::MAX, now)
-            .await?
+        let Some(coverage) = self.compare_outages(&mut outages, recent..u64::MAX, now).await?
         else {
             return Ok(());
         };
@@ -203,10 +184,7 @@ impl<'a> Upload<'a> {
     /// Begins an audit if one is due. Returns when the local history begins.
     async fn plan_audit(&mut self, now: u64) -> Result<u64, ArchiveError> {
         let outline = self.history.outline().await?;
-        let first = outline
-            .start
-            .unwrap_or(now)
-            .clamp(now.saturating_sub(MAX_AGE), now);
+        let first = outline.start.unwrap_or(now).clamp(now.saturating_sub(MAX_AGE), now);
         let changed = outline.changed_since(&self.outline);
         self.outline = outline;
         if let Some(mut since) = self.audit.begin(first, changed, Instant::now()) {
@@ -252,8 +230,7 @@ impl<'a> Upload<'a> {
             return Ok(None);
         };
         let since = if period.end <= self.cursor.archived {
-            self.cursor
-                .past_correctable_since(local.is_whole, &self.outline)
+            self.cursor.past_correctable_since(local.is_whole, &self.outline)
         } else {
             self.cursor.correctable_since(local.is_whole)
         };
@@ -264,15 +241,7 @@ impl<'a> Upload<'a> {
         };
         let period = coverage.since.max(self.expiry())..period.end;
         if !period.is_empty() {
-            upload
-                .run(
-                    &self.writer,
-                    local.hosts,
-                    &period,
-                    &coverage,
-                    &self.history.live,
-                )
-                .await?;
+            upload.run(&self.writer, local.hosts, &period, &coverage, &self.history.live).await?;
         }
         Ok(Some(coverage))
     }
@@ -294,10 +263,7 @@ impl<'a> Upload<'a> {
             }
             let stored = sums::stored(&self.writer, &day).await?;
             for period in periods::to_write(&day, &stored, coverage) {
-                let Some(rows) = self
-                    .history
-                    .read(period.clone(), now, sums::collect)
-                    .await?
+                let Some(rows) = self.history.read(period.clone(), now, sums::collect).await?
                 else {
                     return Ok(None);
                 };

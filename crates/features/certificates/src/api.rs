@@ -66,22 +66,14 @@ async fn list_certificates(
     State((board, live)): State<(Arc<CertificateBoard>, Arc<Live>)>,
     Query(query): Query<CertificateQuery>,
 ) -> Response {
-    let (list, settings, shard) = (
-        board.list.load_full(),
-        board.settings.load_full(),
-        live.fleet.load_full(),
-    );
+    let (list, settings, shard) =
+        (board.list.load_full(), board.settings.load_full(), live.fleet.load_full());
     let (fleet, time) = (shard.whole(), clock::unix_millis());
     let (first, PageSize(limit)) = (query.after.0 as usize, query.limit);
     let reports = list.iter().skip(first).take(limit).map(|served| {
         let certificate = &served.certificate;
-        let targets = served
-            .targets_in(fleet)
-            .filter_map(|index| fleet.target(index));
-        let mut targets: Vec<_> = targets
-            .take(NAMED)
-            .map(|target| fleet.id_of(target))
-            .collect();
+        let targets = served.targets_in(fleet).filter_map(|index| fleet.target(index));
+        let mut targets: Vec<_> = targets.take(NAMED).map(|target| fleet.id_of(target)).collect();
         targets.sort();
         CertificateReport {
             fingerprint: format!("{:016x}", certificate.fingerprint),

@@ -39,9 +39,6 @@ impl CertificateBoard {
     pub fn sightings(&self, now: Moment) -> Vec<Arc<Sightings>> {
         let peers = self.peers();
         let heard = peers.values().filter(|peer| now < peer.heard_until);
-        heard
-            .map(|peer| peer.sightings.clone())
-            .chain([self.own.load_full()])
-            .collect()
+        heard.map(|peer| peer.sightings.clone()).chain([self.own.load_full()]).collect()
     }
 }

@@ -32,17 +32,12 @@ pub fn expiring(
     view: &dyn FleetView,
     time: u64,
 ) -> Vec<Finding> {
-    let urgencies = list
-        .iter()
-        .map(|served| (served, settings.urgency(&served.certificate, time)));
+    let urgencies = list.iter().map(|served| (served, settings.urgency(&served.certificate, time)));
     let due = urgencies.filter(|(_, urgency)| *urgency != Urgency::Valid);
-    let mut findings: Vec<_> = due
-        .map(|(served, urgency)| finding(served, urgency, rules, view, time))
-        .collect();
+    let mut findings: Vec<_> =
+        due.map(|(served, urgency)| finding(served, urgency, rules, view, time)).collect();
     let reported = findings.iter_mut().filter(|finding| !finding.is_explained);
-    reported
-        .skip(MAX_REPORTED)
-        .for_each(|finding| finding.is_explained = true);
+    reported.skip(MAX_REPORTED).for_each(|finding| finding.is_explained = true);
     findings
 }
 
@@ -55,29 +50,16 @@ fn finding(
 ) -> Finding {
     let (fleet, certificate, kind) = (view.fleet(), &served.certificate, IncidentKind::Certificate);
     let targets: Vec<_> = served.targets_in(fleet).collect();
-    let named: Vec<_> = targets
-        .iter()
-        .filter_map(|&target| fleet.target(target))
-        .collect();
-    let severity = if urgency == Urgency::Warning {
-        Severity::Warning
-    } else {
-        Severity::Critical
-    };
+    let named: Vec<_> = targets.iter().filter_map(|&target| fleet.target(target)).collect();
+    let severity = if urgency == Urgency::Warning { Severity::Warning } else { Severity::Critical };
     // Rules only lower it: one that makes a group critical must not page two weeks early.
-    let limits = targets
-        .iter()
-        .map(|&target| rules.severity(fleet, target, kind, Severity::Critical));
-    let id = format!(
-        "{}/{:08x}",
-        certificate.subject,
-        certificate.fingerprint >> 32
-    );
+    let limits =
+        targets.iter().map(|&target| rules.severity(fleet, target, kind, Severity::Critical));
+    let id = format!("{}/{:08x}", certificate.subject, certificate.fingerprint >> 32);
     // Only people get the group, because silences match the label `cause`.
     let summary = sentence(served, urgency, &named, |target| target.label().to_string());
-    let explanation = sentence(served, urgency, &named, |target| {
-        fleet.shown(fleet.id_of(target)).to_string()
-    });
+    let explanation =
+        sentence(served, urgency, &named, |target| fleet.shown(fleet.id_of(target)).to_string());
     let facts = IncidentFacts {
         explanation: (explanation != summary).then_some(explanation),
         ..IncidentFacts::with_time(expiry(served))
@@ -94,9 +76,7 @@ fn finding(
         labels: shared_labels(fleet, &named),
         is_explained: !served.is_confirmed
             || Duration::from_secs(certificate.expiry) + LONG_EXPIRED < Duration::from_millis(time)
-            || targets
-                .iter()
-                .all(|&target| view.condition(target) == HostCondition::Maintenance),
+            || targets.iter().all(|&target| view.condition(target) == HostCondition::Maintenance),
         targets,
         facts,
     }
@@ -117,11 +97,9 @@ fn sentence(
     let place = match targets {
         [] => String::new(),
         [only] => format!(", on {}", name_of(only)),
-        [first, others @ ..] => format!(
-            ", on {} and {} more",
-            name_of(first),
-            number(others.len() as u32)
-        ),
+        [first, others @ ..] => {
+            format!(", on {} and {} more", name_of(first), number(others.len() as u32))
+        }
     };
     format!(
         "{}certificate {}, issued by {}, {} {}{place}",
@@ -134,11 +112,7 @@ fn sentence(
         },
         certificate.subject,
         certificate.issuer,
-        if urgency == Urgency::Expired {
-            "expired"
-        } else {
-            "expires"
-        },
+        if urgency == Urgency::Expired { "expired" } else { "expires" },
         expiry(served).text,
     )
 }
@@ -151,9 +125,7 @@ fn shared_labels(fleet: &Fleet, targets: &[&Target]) -> BTreeMap<String, String>
     let mut labels: BTreeMap<_, _> = label_texts(fleet.all_labels_of(first));
     labels.insert("group".to_owned(), fleet.group_of(first).name.to_string());
     labels.retain(|name, value| {
-        others
-            .iter()
-            .all(|other| fleet.label_of(other, name) == Some(value))
+        others.iter().all(|other| fleet.label_of(other, name) == Some(value))
     });
     if others.is_empty() {
         labels.insert("target".to_owned(), first.label().to_string());

@@ -68,8 +68,7 @@ impl ServedCertificate {
     }
 
     pub fn targets_in(&self, fleet: &Fleet) -> impl Iterator<Item = TargetIndex> {
-        self.distinct_keys()
-            .filter_map(|key| fleet.find_key(key).or_else(|| fleet.find_key(!key)))
+        self.distinct_keys().filter_map(|key| fleet.find_key(key).or_else(|| fleet.find_key(!key)))
     }
 }
 
@@ -91,13 +90,7 @@ struct Entry {
 
 impl Entry {
     const fn new(certificate: Arc<Certificate>, settled: Moment, is_seen: bool) -> Self {
-        Self {
-            certificate,
-            settled,
-            is_seen,
-            replaced: None,
-            has_come_back: false,
-        }
+        Self { certificate, settled, is_seen, replaced: None, has_come_back: false }
     }
 
     /// Notes what its target shows, and returns whether it keeps its certificate.
@@ -117,11 +110,8 @@ impl Entry {
                 true
             }
             Ordering::Greater => {
-                let intervals = if self.has_come_back {
-                    MIXED_INTERVALS
-                } else {
-                    RENEWAL_INTERVALS
-                };
+                let intervals =
+                    if self.has_come_back { MIXED_INTERVALS } else { RENEWAL_INTERVALS };
                 let wait = (interval.max(MIN_INTERVAL) * intervals).min(MAX_RENEWAL);
                 now < *self.replaced.get_or_insert(now) + wait
             }
@@ -138,17 +128,11 @@ impl Inventory {
     /// Continues with the list of the last run.
     pub fn restore(list: &[ServedCertificate], now: Moment) -> Self {
         let entries = list.iter().flat_map(|served| {
-            let entry = |&key| {
-                (
-                    key,
-                    Entry::new(served.certificate.clone(), now + CLUSTER_WAIT, false),
-                )
-            };
+            let entry =
+                |&key| (key, Entry::new(served.certificate.clone(), now + CLUSTER_WAIT, false));
             served.targets.iter().map(entry).collect::<Vec<_>>()
         });
-        Self {
-            targets: entries.collect(),
-        }
+        Self { targets: entries.collect() }
     }
 
     /// Adds the certificates of the targets that have shown none in this run.
@@ -169,10 +153,7 @@ impl Inventory {
             let shown = monitors.iter().filter_map(|sightings| sightings.get(&key));
             let entry = self.targets.get_mut(&key);
             let first = shown.min_by_key(|shown| {
-                (
-                    rank(shown.as_deref()),
-                    shown.as_deref().is_some_and(lacks_lifetime),
-                )
+                (rank(shown.as_deref()), shown.as_deref().is_some_and(lacks_lifetime))
             });
             let Some(shown) = first else {
                 if let Some(entry) = entry {
@@ -185,9 +166,7 @@ impl Inventory {
             }
             let settled = now + interval.min(MAX_WAIT) + CLUSTER_WAIT;
             match shown {
-                Some(shown) => self
-                    .targets
-                    .insert(key, Entry::new(shown.clone(), settled, true)),
+                Some(shown) => self.targets.insert(key, Entry::new(shown.clone(), settled, true)),
                 None => self.targets.remove(&key),
             };
         }
@@ -205,9 +184,7 @@ impl Inventory {
                 .unwrap_or(&entries[0].1.certificate)
                 .clone(),
             targets: entries.iter().map(|&(&key, _)| key).collect(),
-            is_confirmed: entries
-                .iter()
-                .any(|(_, entry)| entry.is_seen && entry.settled <= now),
+            is_confirmed: entries.iter().any(|(_, entry)| entry.is_seen && entry.settled <= now),
         });
         served.collect()
     }
@@ -240,39 +217,21 @@ pub mod tests {
     ) -> Vec<(u64, Vec<u64>, bool)> {
         let sighting =
             |&(key, expiry): &(u64, u64)| (key, (expiry > 0).then(|| certificate(expiry)));
-        let monitors: Vec<_> = monitors
-            .iter()
-            .map(|seen| Arc::new(seen.iter().map(sighting).collect()))
-            .collect();
+        let monitors: Vec<_> =
+            monitors.iter().map(|seen| Arc::new(seen.iter().map(sighting).collect())).collect();
         let now = Moment(0) + Duration::from_secs(second);
-        inventory.update(
-            &[1, 2].map(|key| (key, Duration::from_secs(5))).into(),
-            &monitors,
-            now,
-        );
+        inventory.update(&[1, 2].map(|key| (key, Duration::from_secs(5))).into(), &monitors, now);
         let list = inventory.list(now).into_iter();
-        list.map(|served| {
-            (
-                served.certificate.expiry,
-                served.targets,
-                served.is_confirmed,
-            )
-        })
-        .collect()
+        list.map(|served| (served.certificate.expiry, served.targets, served.is_confirmed))
+            .collect()
     }
 
     #[test]
     fn shards_are_joined_and_the_earliest_certificate_of_a_target_counts() {
         let mut inventory = Inventory::default();
-        assert_eq!(
-            step(&mut inventory, 0, &[&[(1, OLD)]]),
-            [(OLD, vec![1], false)]
-        );
+        assert_eq!(step(&mut inventory, 0, &[&[(1, OLD)]]), [(OLD, vec![1], false)]);
         let monitors = [&[(1, OLD), (2, NEW)][..], &[(2, OLD)]];
-        assert_eq!(
-            step(&mut inventory, 8, &monitors),
-            [(OLD, vec![1, 2], true)]
-        );
+        assert_eq!(step(&mut inventory, 8, &monitors), [(OLD, vec![1, 2], true)]);
     }
 
     #[test]
@@ -282,10 +241,7 @@ pub mod tests {
         assert_eq!(step(&mut inventory, 9_000, &[&[]]), [(OLD, vec![1], false)]);
         let mut inventory = Inventory::restore(&inventory.list(Moment(0)), Moment(0));
         assert_eq!(step(&mut inventory, 9_000, &[]), [(OLD, vec![1], false)]);
-        assert_eq!(
-            step(&mut inventory, 9_001, &[&[(1, OLD)]]),
-            [(OLD, vec![1], true)]
-        );
+        assert_eq!(step(&mut inventory, 9_001, &[&[(1, OLD)]]), [(OLD, vec![1], true)]);
         inventory.retain(&Intervals::new());
         assert_eq!(inventory.list(Moment(0)), []);
     }
@@ -300,10 +256,7 @@ pub mod tests {
                 [(OLD, vec![1, 2], false)]
             );
         }
-        assert_eq!(
-            step(&mut inventory, 70, &[&[(1, NEW), (2, 0)]]),
-            [(NEW, vec![1], false)]
-        );
+        assert_eq!(step(&mut inventory, 70, &[&[(1, NEW), (2, 0)]]), [(NEW, vec![1], false)]);
     }
 
     #[test]
@@ -320,16 +273,11 @@ pub mod tests {
         let saved =
             r#"{"fingerprint":7,"subject":"a","issuer":"b","expiry":9,"is_intermediate":false}"#;
         let old: Certificate = serde_json::from_str(saved).unwrap();
-        let new = Certificate {
-            lifetime: Some(5),
-            ..old.clone()
-        };
+        let new = Certificate { lifetime: Some(5), ..old.clone() };
         let sees =
             |key, one: &Certificate| Arc::new(Sightings::from([(key, Some(one.clone().into()))]));
-        let (mut inventory, targets) = (
-            Inventory::default(),
-            [1, 2].map(|key| (key, Duration::ZERO)).into(),
-        );
+        let (mut inventory, targets) =
+            (Inventory::default(), [1, 2].map(|key| (key, Duration::ZERO)).into());
         inventory.update(&targets, &[sees(1, &old), sees(2, &old)], Moment(0));
         inventory.update(&targets, &[sees(2, &old), sees(2, &new)], Moment(1));
         assert_eq!(*inventory.list(Moment(1))[0].certificate, new);

@@ -69,10 +69,8 @@ impl Feature for Certificates {
 
     fn attach(&mut self, live: &Live, config: &FeatureConfig) -> Option<Arc<dyn Topic>> {
         self.reload(config);
-        live.extensions.add(Arc::new(Hooks {
-            board: self.board.clone(),
-            incidents: live.incidents.clone(),
-        }));
+        live.extensions
+            .add(Arc::new(Hooks { board: self.board.clone(), incidents: live.incidents.clone() }));
         Some(self.board.clone())
     }
 
@@ -81,17 +79,13 @@ impl Feature for Certificates {
         monitor: &MonitorHandle,
         _config: &FeatureConfig,
     ) -> anyhow::Result<Routes> {
-        let saver = monitor
-            .storage
-            .clone()
-            .map(|folder| Saver::new(folder, self.board.list.load_full()));
+        let saver =
+            monitor.storage.clone().map(|folder| Saver::new(folder, self.board.list.load_full()));
         let late = std::mem::take(&mut self.saved);
         let watcher = Watcher::new(monitor.live.clone(), self.board.clone(), saver, late);
-        self.watcher = Some(Worker::start(
-            "certificates",
-            Duration::ZERO,
-            move |stopped| watcher.run(&stopped),
-        )?);
+        self.watcher = Some(Worker::start("certificates", Duration::ZERO, move |stopped| {
+            watcher.run(&stopped)
+        })?);
         Ok(Routes {
             router: api::router(self.board.clone(), monitor.live.clone()),
             views: vec![VIEW],
@@ -121,15 +115,11 @@ impl Extension for Hooks {
             "gauge",
             "Distinct certificates of TLS and HTTPS targets, by how soon they expire.",
         );
-        let (list, settings, time) = (
-            self.board.list.load(),
-            self.board.settings.load(),
-            clock::unix_millis(),
-        );
+        let (list, settings, time) =
+            (self.board.list.load(), self.board.settings.load(), clock::unix_millis());
         for state in Urgency::ALL.into_iter().filter(|_| !list.is_empty()) {
-            let in_state = list
-                .iter()
-                .filter(|served| settings.urgency(&served.certificate, time) == state);
+            let in_state =
+                list.iter().filter(|served| settings.urgency(&served.certificate, time) == state);
             text.sample(NAME, [("state", state.name())], in_state.count() as u64)?;
         }
         Ok(())
@@ -137,19 +127,10 @@ impl Extension for Hooks {
 
     fn findings(&self, view: &dyn FleetView, time: u64) -> Vec<Finding> {
         let (list, settings) = (self.board.list.load(), self.board.settings.load());
-        findings::expiring(
-            &list,
-            &settings,
-            &self.incidents.settings.load(),
-            view,
-            time,
-        )
+        findings::expiring(&list, &settings, &self.incidents.settings.load(), view, time)
     }
 
     fn add_to_monitor(&self, fields: &mut Map<String, Value>) {
-        fields.insert(
-            VIEW.name.into(),
-            (!self.board.list.load().is_empty()).into(),
-        );
+        fields.insert(VIEW.name.into(), (!self.board.list.load().is_empty()).into());
     }
 }

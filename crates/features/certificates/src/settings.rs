@@ -12,14 +12,10 @@ const TIMES: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_hours(36
 
 /// Automatic renewals usually happen with a third to a fifth of the lifetime left. The defaults
 /// stay below that, so that only an overdue renewal alerts.
-const WARNING: DefaultThreshold = DefaultThreshold {
-    max: Duration::from_hours(14 * 24),
-    lifetime_divisor: 6,
-};
-const CRITICAL: DefaultThreshold = DefaultThreshold {
-    max: Duration::from_hours(2 * 24),
-    lifetime_divisor: 12,
-};
+const WARNING: DefaultThreshold =
+    DefaultThreshold { max: Duration::from_hours(14 * 24), lifetime_divisor: 6 };
+const CRITICAL: DefaultThreshold =
+    DefaultThreshold { max: Duration::from_hours(2 * 24), lifetime_divisor: 12 };
 
 struct DefaultThreshold {
     max: Duration,
@@ -64,16 +60,12 @@ impl Urgency {
 impl CertificateSettings {
     /// Returns the most urgent certificate at `time`, and among equals the first to expire.
     pub fn most_urgent<'a>(&self, chain: &'a [Certificate], time: u64) -> Option<&'a Certificate> {
-        chain
-            .iter()
-            .min_by_key(|one| (Reverse(self.urgency(one, time)), one.expiry))
+        chain.iter().min_by_key(|one| (Reverse(self.urgency(one, time)), one.expiry))
     }
 
     /// Returns the times of the warning and of the critical incident, given a lifetime in s.
     fn thresholds(&self, lifetime: Option<u64>) -> [Duration; 2] {
-        let warning = self
-            .warning_before
-            .unwrap_or(WARNING.for_lifetime(lifetime));
+        let warning = self.warning_before.unwrap_or(WARNING.for_lifetime(lifetime));
         let critical = CRITICAL.for_lifetime(lifetime).min(warning);
         [warning, self.critical_before.unwrap_or(critical)]
     }
@@ -96,9 +88,8 @@ impl SectionSettings for CertificateSettings {
         if !queries.any(heartprobe_fleet::HttpQuery::may_use_tls) {
             return Ok(());
         }
-        let [warning, critical] = self
-            .thresholds(None)
-            .map(|time| rounded(time.as_millis() as u64));
+        let [warning, critical] =
+            self.thresholds(None).map(|time| rounded(time.as_millis() as u64));
         writeln!(
             f,
             "certificates: a warning {warning} before one expires, critical {critical} before"
@@ -125,10 +116,7 @@ fn read(field: &Field<'_>) -> Option<CertificateSettings> {
         keys.critical_before
             .report("is longer than warning_before; shorten it, or raise warning_before");
     }
-    Some(CertificateSettings {
-        warning_before,
-        critical_before,
-    })
+    Some(CertificateSettings { warning_before, critical_before })
 }
 
 #[cfg(test)]
@@ -147,10 +135,7 @@ mod tests {
             (98 * DAY + 1, Urgency::Critical),
             (100 * DAY + 1, Urgency::Expired),
         ] {
-            assert_eq!(
-                CertificateSettings::default().urgency(&expiring, second * 1_000),
-                expected
-            );
+            assert_eq!(CertificateSettings::default().urgency(&expiring, second * 1_000), expected);
         }
     }
 

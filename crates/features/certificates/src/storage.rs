@@ -44,9 +44,8 @@ pub async fn read(folder: &Path) -> Reading<Vec<ServedCertificate>> {
 }
 
 fn read_list(folder: &Path) -> Vec<ServedCertificate> {
-    let content = FILE.read(folder, |content| {
-        FILE.parse_json(&content, |content: &Content| content.format)
-    });
+    let content =
+        FILE.read(folder, |content| FILE.parse_json(&content, |content: &Content| content.format));
     let saved = content.into_iter().flat_map(|content| content.certificates);
     let served = saved.map(|(certificate, targets)| ServedCertificate {
         certificate: certificate.into(),
@@ -67,19 +66,12 @@ pub struct Saver {
 impl Saver {
     /// Creates it for a folder that has the `last` list.
     pub fn new(folder: PathBuf, last: Arc<Vec<ServedCertificate>>) -> Self {
-        Self {
-            folder,
-            log: FailureLog::new(&MESSAGES).into(),
-            last,
-        }
+        Self { folder, log: FailureLog::new(&MESSAGES).into(), last }
     }
 
     /// Starts to write the list, unless the disk has it or is busy with an earlier one.
     pub fn save(&mut self, list: Arc<Vec<ServedCertificate>>) {
-        let is_saved = list
-            .iter()
-            .map(saved_part)
-            .eq(self.last.iter().map(saved_part));
+        let is_saved = list.iter().map(saved_part).eq(self.last.iter().map(saved_part));
         if is_saved && !self.log.is_failing() || Arc::strong_count(&self.log) > 1 {
             return;
         }
@@ -89,14 +81,8 @@ impl Saver {
                 .iter()
                 .map(saved_part)
                 .map(|(certificate, targets)| (certificate.clone(), targets.to_vec()));
-            let content = Content {
-                format: FILE.format,
-                certificates: certificates.collect(),
-            };
-            log.record(
-                &folder.join(FILE.name),
-                &FILE.replace_json(&folder, &content),
-            );
+            let content = Content { format: FILE.format, certificates: certificates.collect() };
+            log.record(&folder.join(FILE.name), &FILE.replace_json(&folder, &content));
         });
         if started.is_ok() {
             self.last = list;

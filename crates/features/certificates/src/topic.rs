@@ -42,10 +42,7 @@ struct CertificateAnnouncer<'a> {
 impl Announcer for CertificateAnnouncer<'_> {
     fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
         let mut changes = Vec::from_iter(self.told.is_none().then_some(Change::Reset));
-        let (own, told) = (
-            self.board.own.load_full(),
-            self.told.get_or_insert_default(),
-        );
+        let (own, told) = (self.board.own.load_full(), self.told.get_or_insert_default());
         if !Arc::ptr_eq(&own, &self.complete) {
             let next = tell(&own, told);
             if next.is_empty() {
@@ -62,33 +59,22 @@ impl Announcer for CertificateAnnouncer<'_> {
 fn tell(own: &Sightings, told: &mut Sightings) -> Vec<Change> {
     let gone = told.extract_if(|key, _| !own.contains_key(key));
     let gone: Vec<_> = gone.take(MAX_CHANGES).map(|(key, _)| key).collect();
-    let new = own
-        .iter()
-        .filter(|&(key, shown)| told.get(key) != Some(shown));
+    let new = own.iter().filter(|&(key, shown)| told.get(key) != Some(shown));
     let mut by_certificate = HashMap::new();
     for (&key, shown) in new.take(MAX_CHANGES).collect::<Vec<_>>() {
         told.insert(key, shown.clone());
         let fingerprint = shown.as_ref().map(|certificate| certificate.fingerprint);
-        by_certificate
-            .entry(fingerprint)
-            .or_insert((shown, Vec::new()))
-            .1
-            .push(key);
+        by_certificate.entry(fingerprint).or_insert((shown, Vec::new())).1.push(key);
     }
     let seen = by_certificate
         .into_values()
         .map(|(shown, keys)| Change::Seen(shown.as_deref().cloned(), keys));
-    seen.chain((!gone.is_empty()).then_some(Change::Unseen(gone)))
-        .collect()
+    seen.chain((!gone.is_empty()).then_some(Change::Unseen(gone))).collect()
 }
 
 impl Topic for CertificateBoard {
     fn announcer(&self, _to: usize) -> Box<dyn Announcer + '_> {
-        Box::new(CertificateAnnouncer {
-            board: self,
-            told: None,
-            complete: Arc::default(),
-        })
+        Box::new(CertificateAnnouncer { board: self, told: None, complete: Arc::default() })
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
@@ -134,9 +120,7 @@ mod tests {
             let rounds = std::iter::repeat_with(|| announcer.news(&Maintenance::default()));
             for bytes in rounds.take_while(|news| !news.is_empty()).flatten() {
                 assert!(bytes.len() <= Ballot::MOST_BYTES);
-                other
-                    .hear(&TopicMessage::parse(1, &bytes).unwrap())
-                    .unwrap();
+                other.hear(&TopicMessage::parse(1, &bytes).unwrap()).unwrap();
             }
             other.set_heard(1, Moment(10));
             assert!(other.sightings(Moment(9))[0] == own.own.load_full());

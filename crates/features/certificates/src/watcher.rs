@@ -94,9 +94,7 @@ impl Watcher {
             return;
         }
         self.own = chains(&fleet).collect();
-        self.all = chains(fleet.whole())
-            .map(|chain| (chain.key, chain.interval))
-            .collect();
+        self.all = chains(fleet.whole()).map(|chain| (chain.key, chain.interval)).collect();
         // A target is not removed merely because the fleet or its list has not been read yet.
         if !fleet.groups.is_empty() && fleet.unread.is_empty() {
             self.inventory.retain(&self.all);
@@ -127,8 +125,7 @@ impl Watcher {
             self.board.own.store(own.into());
         }
         let now = clock::monotonic();
-        self.inventory
-            .update(&self.all, &self.board.sightings(now), now);
+        self.inventory.update(&self.all, &self.board.sightings(now), now);
         let list = Arc::new(self.inventory.list(now));
         self.board.list.store(list.clone());
         if let Some(saver) = self.saver.as_mut().filter(|_| !self.late.is_pending()) {

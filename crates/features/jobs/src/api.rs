@@ -136,14 +136,7 @@ impl JobRun {
 }
 
 impl From<JobReading> for JobReport {
-    fn from(
-        JobReading {
-            job,
-            record,
-            status,
-            ..
-        }: JobReading,
-    ) -> Self {
+    fn from(JobReading { job, record, status, .. }: JobReading) -> Self {
         Self {
             id: job.id(),
             name: job.name.clone(),
@@ -161,22 +154,13 @@ impl From<JobReading> for JobReport {
                 time: rfc3339(refusal.time),
                 reason: refusal.reason.clone(),
             }),
-            runs: record
-                .runs()
-                .iter()
-                .rev()
-                .map(|run| JobRun::new(run, &record))
-                .collect(),
+            runs: record.runs().iter().rev().map(|run| JobRun::new(run, &record)).collect(),
         }
     }
 }
 
 pub(super) fn router(board: Arc<JobBoard>) -> Router<Arc<WebState>> {
-    searching(
-        Router::new()
-            .route("/api/v1/jobs", get(list_jobs))
-            .with_state(board),
-    )
+    searching(Router::new().route("/api/v1/jobs", get(list_jobs)).with_state(board))
 }
 
 /// Lists jobs with their last runs.
@@ -186,20 +170,12 @@ async fn list_jobs(
 ) -> Response {
     let mut jobs = board.readings(clock::unix_millis());
     jobs.retain(|JobReading { job, .. }| {
-        query
-            .name
-            .as_ref()
-            .is_none_or(|name| *name == job.name || *name == job.id())
+        query.name.as_ref().is_none_or(|name| *name == job.name || *name == job.id())
     });
     sort_by_rank(&mut jobs, |reading| reading.status.fault.is_none().into());
     let (first, PageSize(limit)) = (query.after.0 as usize, query.limit);
     answer(&JobPage {
         next: (jobs.len() > first + limit).then(|| (first + limit).to_string()),
-        jobs: jobs
-            .into_iter()
-            .skip(first)
-            .take(limit)
-            .map(Into::into)
-            .collect(),
+        jobs: jobs.into_iter().skip(first).take(limit).map(Into::into).collect(),
     })
 }

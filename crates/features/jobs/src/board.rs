@@ -125,10 +125,7 @@ impl JobBoard {
         let (old, mut table) = (self.table.load(), JobTable::default());
         for job in jobs {
             let known = old.by_id.get(&job.id()).map(|old| old.record.clone());
-            let entry = Entry {
-                job: job.clone(),
-                record: known.unwrap_or_default(),
-            };
+            let entry = Entry { job: job.clone(), record: known.unwrap_or_default() };
             self.update(&entry, |record| record.expect(&job.schedule, now));
             table.by_id.insert(job.id(), entry.clone());
             table.by_identity.insert(job.identity(), entry.clone());
@@ -139,27 +136,18 @@ impl JobBoard {
         for entry @ Entry { job, .. } in &table.jobs {
             let plain = fleet.and_then(|fleet| job.plain_host(fleet));
             if let Some(host) = plain {
-                short
-                    .entry([identity(host), job.identity()[1]])
-                    .or_default()
-                    .push(entry);
+                short.entry([identity(host), job.identity()[1]]).or_default().push(entry);
             }
             let name = plain
                 .or(job.host.as_deref())
                 .filter(|host| host.parse::<std::net::IpAddr>().is_err());
             if let Some((host, _)) = name.and_then(|host| host.split_once('.')) {
-                short
-                    .entry([identity(host), job.identity()[1]])
-                    .or_default()
-                    .push(entry);
+                short.entry([identity(host), job.identity()[1]]).or_default().push(entry);
             }
         }
         for (identity, entries) in short {
             if let [entry] = *entries {
-                table
-                    .by_identity
-                    .entry(identity)
-                    .or_insert_with(|| entry.clone());
+                table.by_identity.entry(identity).or_insert_with(|| entry.clone());
             }
         }
         self.table.store(table.into());
@@ -168,13 +156,7 @@ impl JobBoard {
 
     /// Continues at `now` with what the last run has saved. To be called after the first [`JobBoard::configure_in`].
     pub fn restore(&self, mut saved: SavedJobs, now: u64) {
-        let (clock, stopped) = (
-            WallClock {
-                now,
-                ..(self.clock)()
-            },
-            saved.coverage.end(),
-        );
+        let (clock, stopped) = (WallClock { now, ..(self.clock)() }, saved.coverage.end());
         let coverage = &mut saved.coverage;
         if !saved.is_same_boot {
             coverage.reboot(clock);
@@ -227,9 +209,7 @@ impl JobBoard {
 
     /// Returns when reports could be received, for other monitors; `None` while this one starts.
     pub fn coverage(&self) -> Option<Arc<ListeningCoverage>> {
-        self.has_listened
-            .load(Relaxed)
-            .then(|| self.current_coverage().into())
+        self.has_listened.load(Relaxed).then(|| self.current_coverage().into())
     }
 
     /// Takes in the coverage of another monitor, whose clock is so many ms ahead.
@@ -287,10 +267,7 @@ impl JobBoard {
     /// changes.
     fn update(
         &self,
-        Entry {
-            job,
-            record: shared,
-        }: &Entry,
+        Entry { job, record: shared }: &Entry,
         mut change: impl FnMut(&mut JobRecord),
     ) -> u64 {
         let mut is_changed = false;
@@ -300,16 +277,10 @@ impl JobBoard {
             change(&mut record);
             record.give_up_runs(&job.schedule, job.host.is_some());
             is_changed = record != **known;
-            if is_changed {
-                record.into()
-            } else {
-                known.clone()
-            }
+            if is_changed { record.into() } else { known.clone() }
         });
         if is_changed {
-            shared
-                .version
-                .fetch_max(self.version.fetch_add(1, SeqCst) + 1, SeqCst);
+            shared.version.fetch_max(self.version.fetch_add(1, SeqCst) + 1, SeqCst);
         }
         shared.version.load(SeqCst)
     }

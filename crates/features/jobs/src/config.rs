@@ -69,11 +69,7 @@ pub(crate) struct Excess {
 impl fmt::Display for Excess {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names: Vec<_> = self.hosts.keys().take(5).map(String::as_str).collect();
-        let others = if names.len() < self.hosts.len() {
-            " and others"
-        } else {
-            ""
-        };
+        let others = if names.len() < self.hosts.len() { " and others" } else { "" };
         write!(
             f,
             "{} jobs are not watched ({}{others}), because at most {MAX_WITH_HOSTS} are allowed; narrow the hosts of jobs",
@@ -98,27 +94,20 @@ impl JobSettings {
         let configured = ids.clone();
         for (selector, job) in &self.selected {
             let found = search.find(selector);
-            let targets = found
-                .iter()
-                .filter_map(|index| fleet.target(TargetIndex(index)));
+            let targets = found.iter().filter_map(|index| fleet.target(TargetIndex(index)));
             for (done, target) in (0..).zip(targets) {
                 let job = Job {
                     group: Some(fleet.group_of(target).name.clone()),
                     ..job.on(target.label().to_string())
                 };
-                let plain = fleet
-                    .plain_name(target)
-                    .map(|host| job.on(host.into()).id());
+                let plain = fleet.plain_name(target).map(|host| job.on(host.into()).id());
                 let has_own_entry = plain.is_some_and(|id| configured.contains(&id));
                 if has_own_entry || !ids.insert(job.id()) {
                     continue;
                 }
                 if jobs.len() == MAX_WITH_HOSTS {
-                    *excess
-                        .get_or_insert_default()
-                        .hosts
-                        .entry(job.name)
-                        .or_default() += found.len() - done;
+                    *excess.get_or_insert_default().hosts.entry(job.name).or_default() +=
+                        found.len() - done;
                     break;
                 }
                 jobs.push(job.into());
@@ -186,12 +175,7 @@ impl SectionSettings for JobSettings {
             let count = search.find(selector).len();
             (format!("{} on {selector} ({count} now)", job.name), job)
         });
-        for (title, job) in self
-            .jobs
-            .iter()
-            .map(|job| (job.id(), &**job))
-            .chain(selected)
-        {
+        for (title, job) in self.jobs.iter().map(|job| (job.id(), &**job)).chain(selected) {
             let schedule = &job.schedule;
             let next = match &schedule.rhythm {
                 Rhythm::Cron(cron) => cron.next_times(clock::unix_millis()),
@@ -250,17 +234,12 @@ fn read(top: &TopKeys<'_>) -> JobSettings {
         }
         jobs.push(job.into());
     }
-    JobSettings {
-        jobs,
-        selected,
-        tokens,
-    }
+    JobSettings { jobs, selected, tokens }
 }
 
 fn read_hosts(keys: &JobKeys<'_>) -> Option<LabelMatchers> {
     let text = read_line(&keys.hosts)?;
-    keys.host
-        .forbid("a job has either host or hosts; remove one of them");
+    keys.host.forbid("a job has either host or hosts; remove one of them");
     keys.token_file
         .forbid("each of the hosts needs its own URL; remove token_file, and set url_secret_file");
     let selector = LabelMatchers::try_from(text)
@@ -311,13 +290,7 @@ fn read_job(field: &Field<'_>, keys: &JobKeys<'_>) -> Option<Job> {
         name: name?,
         host,
         group: None,
-        schedule: JobSchedule {
-            rhythm,
-            zone,
-            grace,
-            max_duration,
-            failed_after,
-        },
+        schedule: JobSchedule { rhythm, zone, grace, max_duration, failed_after },
         severity: severity.unwrap_or(Severity::Critical),
         labels,
         is_post_only,

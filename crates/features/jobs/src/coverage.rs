@@ -64,12 +64,7 @@ impl ListeningCoverage {
         let Some(step) = clock.step_since(*self.boot.get_or_insert(clock.boot)) else {
             return;
         };
-        for time in self
-            .gaps
-            .iter_mut()
-            .chain([&mut self.time])
-            .filter(|time| time.end > 0)
-        {
+        for time in self.gaps.iter_mut().chain([&mut self.time]).filter(|time| time.end > 0) {
             *time = time.start.saturating_add_signed(step)..time.end.saturating_add_signed(step);
         }
         self.boot = Some(clock.boot);
@@ -96,11 +91,7 @@ impl ListeningCoverage {
         };
         let outages: TimeSet = other.gaps.iter().map(shift).collect();
         let listened: TimeSet = outages.gaps_within(shift(&other.time)).collect();
-        self.gaps = self
-            .gaps
-            .iter()
-            .flat_map(|gap| listened.gaps_within(gap.clone()))
-            .collect();
+        self.gaps = self.gaps.iter().flat_map(|gap| listened.gaps_within(gap.clone())).collect();
     }
 
     /// Returns the end of the last outage that covers a moment of a period, and the `length` ms after that moment.

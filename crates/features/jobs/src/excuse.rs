@@ -56,14 +56,11 @@ impl Excuses<'_> {
                 .first()
                 .checked_signed_diff(schedule.after_run(before.first(), before.last()))?;
             // The others were started by hand, or follow a missing run.
-            allowed
-                .contains(&due.saturating_add_signed(delay))
-                .then_some(delay)
+            allowed.contains(&due.saturating_add_signed(delay)).then_some(delay)
         };
         let pairs = runs.iter().zip(runs.iter().skip(1));
-        let delays = pairs
-            .filter(|(before, _)| before.last() >= self.record.since)
-            .filter_map(delay);
+        let delays =
+            pairs.filter(|(before, _)| before.last() >= self.record.since).filter_map(delay);
         self.outage(&allowed, due, delays, length)
     }
 
@@ -79,19 +76,12 @@ impl Excuses<'_> {
         // The delays cost a search of the calendar each.
         self.coverage.outage_in(allowed, length)?;
         let Some(usual) = usual(origin, &earlier.collect::<Vec<_>>()) else {
-            return self
-                .coverage
-                .outage_in(allowed, length + RETRIES.as_millis() as u64);
+            return self.coverage.outage_in(allowed, length + RETRIES.as_millis() as u64);
         };
         // A plain curl gives up at once.
         let is_sent_once = self.record.runs().last().is_some_and(|run| run.is_by_http);
-        let retries = if is_sent_once {
-            0
-        } else {
-            RETRIES.as_millis() as u64
-        };
-        self.coverage
-            .outage_in(&overlap(&usual, allowed), length + retries)
+        let retries = if is_sent_once { 0 } else { RETRIES.as_millis() as u64 };
+        self.coverage.outage_in(&overlap(&usual, allowed), length + retries)
     }
 }
 
@@ -101,9 +91,7 @@ fn usual(origin: u64, earlier: &[i64]) -> Option<Range<u64>> {
         return None;
     }
     let (least, most) = (*earlier.iter().min()?, *earlier.iter().max()?);
-    let margin = most
-        .saturating_sub(least)
-        .saturating_add(most.max(0) / 2 + JITTER);
+    let margin = most.saturating_sub(least).saturating_add(most.max(0) / 2 + JITTER);
     Some(
         origin.saturating_add_signed(least.saturating_sub(margin))
             ..origin.saturating_add_signed(most.saturating_add(margin)),

@@ -47,11 +47,7 @@ struct BeatFlags {
     beats_listen: Option<String>,
 
     /// TLS for heartbeats by HTTP, in the format of --web.config.file
-    #[arg(
-        long = "beats.config.file",
-        value_name = "FILE",
-        requires = "beats_listen"
-    )]
+    #[arg(long = "beats.config.file", value_name = "FILE", requires = "beats_listen")]
     beats_config: Option<PathBuf>,
 }
 
@@ -111,8 +107,7 @@ impl Feature for Jobs {
     fn attach(&mut self, live: &Live, config: &FeatureConfig) -> Option<Arc<dyn Topic>> {
         self.roster = Roster::new(live.extensions.board(), live.maintenance.clone()).into();
         let (board, now) = (&self.roster.board, clock::unix_millis());
-        self.roster
-            .configure(config.settings.get(), Vec::new(), now);
+        self.roster.configure(config.settings.get(), Vec::new(), now);
         self.saved.poll(|saved| self.roster.restore(saved, now));
         live.extensions.add(self.roster.clone());
         // No other feature receives beats.
@@ -123,38 +118,27 @@ impl Feature for Jobs {
     fn start(&mut self, monitor: &MonitorHandle, config: &FeatureConfig) -> anyhow::Result<Routes> {
         let board = &self.roster.board;
         let follow = self.roster.clone().follow(monitor.live.clone());
-        self.tasks
-            .spawn(supervisor::periodic("jobs", Duty::Vital, follow));
+        self.tasks.spawn(supervisor::periodic("jobs", Duty::Vital, follow));
         if let Some(folder) = self.folder.clone() {
             let (roster, late) = (self.roster.clone(), std::mem::take(&mut self.saved));
             let keep = async move {
-                late.finish(|saved| roster.restore(saved, clock::unix_millis()))
-                    .await;
+                late.finish(|saved| roster.restore(saved, clock::unix_millis())).await;
                 storage::keep(roster.board.clone(), folder).await;
             };
-            self.tasks
-                .spawn(supervisor::task("job-storage", Duty::Auxiliary, keep));
+            self.tasks.spawn(supervisor::task("job-storage", Duty::Auxiliary, keep));
         }
         if let Some((socket, access)) = self.listener.take() {
-            let config = self
-                .config
-                .insert(watch::Sender::new(config.clone()))
-                .subscribe();
+            let config = self.config.insert(watch::Sender::new(config.clone())).subscribe();
             let listener = BeatListener::new(monitor.live.clone(), config, monitor.members.clone());
             let serve = listener.serve(socket, access);
-            self.tasks
-                .spawn(supervisor::task("job-listener", Duty::Vital, serve));
+            self.tasks.spawn(supervisor::task("job-listener", Duty::Vital, serve));
         }
-        Ok(Routes {
-            router: api::router(board.clone()),
-            views: vec![VIEW],
-        })
+        Ok(Routes { router: api::router(board.clone()), views: vec![VIEW] })
     }
 
     fn reload(&mut self, config: &FeatureConfig) {
         let known = self.roster.board.records();
-        self.roster
-            .configure(config.settings.get(), known, clock::unix_millis());
+        self.roster.configure(config.settings.get(), known, clock::unix_millis());
         if let Some(listener) = &self.config {
             listener.send_replace(config.clone());
         }

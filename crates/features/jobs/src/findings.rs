@@ -51,12 +51,7 @@ pub(super) fn output(board: &JobBoard, incident: &Headline, time: u64) -> Option
     let IncidentScope::Job(id) = &incident.scope else {
         return None;
     };
-    let output = |JobReading {
-                      job,
-                      record,
-                      status,
-                      ..
-                  }: &JobReading| {
+    let output = |JobReading { job, record, status, .. }: &JobReading| {
         let has_failed = matches!(status.state, JobState::Failed | JobState::Running);
         let output = record.output_of(record.latest().0.filter(|_| has_failed)?)?;
         match id.strip_prefix("*/") {

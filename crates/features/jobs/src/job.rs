@@ -34,25 +34,17 @@ pub struct Job {
 impl Job {
     /// Returns `NAME` or `HOST/NAME`.
     pub fn id(&self) -> String {
-        self.host
-            .as_ref()
-            .map_or_else(|| self.name.clone(), |host| format!("{host}/{}", self.name))
+        self.host.as_ref().map_or_else(|| self.name.clone(), |host| format!("{host}/{}", self.name))
     }
 
     /// Returns the identities of its host, or 0, and of its name.
     pub fn identity(&self) -> [u64; 2] {
-        [
-            self.host.as_deref().map_or(0, identity),
-            job_identity(&self.name),
-        ]
+        [self.host.as_deref().map_or(0, identity), job_identity(&self.name)]
     }
 
     /// Returns the same job on another host.
     pub(crate) fn on(&self, host: String) -> Self {
-        Self {
-            host: Some(host),
-            ..self.clone()
-        }
+        Self { host: Some(host), ..self.clone() }
     }
 
     /// Returns the targets of its host, the selected one first. The outage or the window of a
@@ -64,10 +56,7 @@ impl Job {
         let mut targets = fleet.named(host);
         if targets.len() > 1
             && let Some(group) = self.group.clone()
-            && let Some(own) = fleet.find(&TargetId {
-                group,
-                target: host.into(),
-            })
+            && let Some(own) = fleet.find(&TargetId { group, target: host.into() })
         {
             targets.retain(|&other| other != own && fleet.is_same_host(own, other));
             targets.insert(0, own);
@@ -77,16 +66,10 @@ impl Job {
 
     /// Returns whether another listed host would report under the name of this job's host.
     pub(crate) fn has_namesake(&self, fleet: &Fleet) -> bool {
-        let named = self
-            .host
-            .as_ref()
-            .map(|host| fleet.named(host))
-            .unwrap_or_default();
+        let named = self.host.as_ref().map(|host| fleet.named(host)).unwrap_or_default();
         named.iter().any(|&other| {
             !fleet.is_same_host(named[0], other)
-                || fleet
-                    .target(other)
-                    .is_some_and(|target| fleet.plain_name(target).is_some())
+                || fleet.target(other).is_some_and(|target| fleet.plain_name(target).is_some())
         })
     }
 
@@ -132,9 +115,7 @@ pub(crate) fn namesake_warning(jobs: &[Arc<Job>], fleet: &Fleet) -> Option<Strin
 impl fmt::Display for Job {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.name)?;
-        self.host
-            .as_ref()
-            .map_or(Ok(()), |host| write!(f, " on {host}"))
+        self.host.as_ref().map_or(Ok(()), |host| write!(f, " on {host}"))
     }
 }
 

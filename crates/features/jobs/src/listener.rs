@@ -49,10 +49,8 @@ const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 const OK: (StatusCode, &str) = (StatusCode::OK, "OK");
 
-const UNKNOWN: (StatusCode, &str) = (
-    StatusCode::NOT_FOUND,
-    "not found: no job or service has this URL; see heartprobe beat-urls",
-);
+const UNKNOWN: (StatusCode, &str) =
+    (StatusCode::NOT_FOUND, "not found: no job or service has this URL; see heartprobe beat-urls");
 
 /// The server for heartbeats by HTTP.
 pub struct BeatListener {
@@ -69,25 +67,12 @@ impl BeatListener {
         config: watch::Receiver<FeatureConfig>,
         members: Option<watch::Receiver<Members>>,
     ) -> Self {
-        Self {
-            jobs: live.extensions.board(),
-            live,
-            config,
-            members,
-            limit: Mutex::default(),
-        }
+        Self { jobs: live.extensions.board(), live, config, members, limit: Mutex::default() }
     }
 
     /// Serves until it is dropped.
     pub async fn serve(self, listener: TcpListener, access: CurrentAccess) {
-        if self
-            .config
-            .borrow()
-            .settings
-            .get::<JobSettings>()
-            .tokens
-            .is_empty()
-        {
+        if self.config.borrow().settings.get::<JobSettings>().tokens.is_empty() {
             tracing::warn!(
                 "no job or service has a URL for heartbeats by HTTP; set url_secret_file in the configuration"
             );
@@ -95,19 +80,15 @@ impl BeatListener {
         let answer =
             async |State(listener): State<Arc<Self>>, method: Method, uri: Uri, mut body: Body| {
                 let (status, text) = listener.answer(&method, &uri, &mut body).await;
-                let patience = if status.is_client_error() {
-                    REFUSED_BODY_TIMEOUT
-                } else {
-                    BODY_TIMEOUT
-                };
+                let patience =
+                    if status.is_client_error() { REFUSED_BODY_TIMEOUT } else { BODY_TIMEOUT };
                 read_tail(&mut body, patience).await;
                 let allowed =
                     (status == StatusCode::METHOD_NOT_ALLOWED).then_some([(header::ALLOW, "POST")]);
                 (status, [(header::CACHE_CONTROL, "no-store")], allowed, text).into_response()
             };
-        let router = Router::new()
-            .fallback(get(answer).post(answer).put(answer))
-            .with_state(self.into());
+        let router =
+            Router::new().fallback(get(answer).post(answer).put(answer)).with_state(self.into());
         server::serve(listener, access, router, std::future::pending()).await;
     }
 
@@ -134,10 +115,7 @@ impl BeatListener {
             .limit
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
-            .admits(
-                subject.map(|subject| (subject, is_failure)),
-                clock::monotonic(),
-            )
+            .admits(subject.map(|subject| (subject, is_failure)), clock::monotonic())
         {
             return (
                 StatusCode::TOO_MANY_REQUESTS,
@@ -157,10 +135,7 @@ impl BeatListener {
             return (StatusCode::BAD_REQUEST, mistake);
         }
         let Ok(random) = random::epoch() else {
-            return (
-                StatusCode::SERVICE_UNAVAILABLE,
-                "no random number; try again",
-            );
+            return (StatusCode::SERVICE_UNAVAILABLE, "no random number; try again");
         };
         let jobs = &self.jobs;
         let report = HttpReport {
@@ -173,9 +148,7 @@ impl BeatListener {
         if let Some((run, mut version)) = jobs.receive_request(subject, report) {
             if report.has_output {
                 let output = read_tail(body, BODY_TIMEOUT).await;
-                version = jobs
-                    .receive_output(subject, run, &output)
-                    .unwrap_or(version);
+                version = jobs.receive_output(subject, run, &output).unwrap_or(version);
             }
             return match timeout(SAVE_TIMEOUT, jobs.saves.save(version)).await {
                 Ok(true) => OK,
@@ -192,10 +165,7 @@ impl BeatListener {
         match relay::send(self, config.keys, subject, random, !is_failure).await {
             Some(fate) if fate.is_recorded() => OK,
             Some(BeatFate::Stranger) => UNKNOWN,
-            Some(_) => (
-                StatusCode::CONFLICT,
-                "refused: another sender beats for this service",
-            ),
+            Some(_) => (StatusCode::CONFLICT, "refused: another sender beats for this service"),
             None => (
                 StatusCode::SERVICE_UNAVAILABLE,
                 "no monitor has recorded the heartbeat; try again",

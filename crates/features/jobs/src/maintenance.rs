@@ -39,15 +39,11 @@ impl JobSelector {
 
     /// Returns whether the labels of a job and of its host match.
     pub fn matches(&self, job: &Job, fleet: &Fleet) -> bool {
-        let target = job
-            .targets(fleet)
-            .first()
-            .and_then(|&host| fleet.target(host));
+        let target = job.targets(fleet).first().and_then(|&host| fleet.target(host));
         let labels = job.all_labels(fleet, target);
         let address = target.and_then(|target| Some(target.address?.ip()));
         let host = target.map(|target| (fleet, target));
-        self.0
-            .matches_host(host, address, |name| labels.get(name).map(Cow::from))
+        self.0.matches_host(host, address, |name| labels.get(name).map(Cow::from))
     }
 }
 
@@ -63,12 +59,8 @@ pub(crate) fn apply(board: &JobBoard, maintenance: &Maintenance, fleet: &Arc<Fle
             return None;
         }
         let targets = job.targets(fleet);
-        let of_host = targets
-            .iter()
-            .filter_map(|&target| window_of_host(&hosts, target));
-        let matching = selectors
-            .iter()
-            .filter(|(selector, _)| selector.matches(job, fleet));
+        let of_host = targets.iter().filter_map(|&target| window_of_host(&hosts, target));
+        let matching = selectors.iter().filter(|(selector, _)| selector.matches(job, fleet));
         // A window without a start time has begun, even if it comes from a clock that is ahead.
         let periods = of_host
             .chain(matching.map(|&(_, window)| window))

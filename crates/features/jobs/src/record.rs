@@ -34,10 +34,7 @@ const CLOCK_ERROR: Duration = Duration::from_secs(10);
 
 /// One run, with times by the monitor's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "they are independent, and stored"
-)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent, and stored")]
 pub struct Run {
     /// Unique among the runs of its job: [`RunReport::run`], unless an earlier run had that.
     pub id: u32,
@@ -80,10 +77,7 @@ impl Run {
 
     /// Returns the time of its last report.
     pub fn last(&self) -> u64 {
-        self.ended
-            .map(|(time, _)| time)
-            .or(self.started)
-            .unwrap_or(0)
+        self.ended.map(|(time, _)| time).or(self.started).unwrap_or(0)
     }
 
     /// Returns whether it has ended well.
@@ -155,10 +149,7 @@ impl JobRecord {
     }
 
     fn first_open(&self) -> usize {
-        self.runs
-            .iter()
-            .rposition(|run| run.ended.is_some())
-            .map_or(0, |last| last + 1)
+        self.runs.iter().rposition(|run| run.ended.is_some()).map_or(0, |last| last + 1)
     }
 
     fn newest(&self) -> u64 {
@@ -201,22 +192,16 @@ impl JobRecord {
 
     /// Returns whether [`JobRecord::follow`] would change it.
     pub fn lags(&self, clock: WallClock) -> bool {
-        self.boot
-            .is_none_or(|boot| clock.step_since(boot).is_some())
+        self.boot.is_none_or(|boot| clock.step_since(boot).is_some())
     }
 
     /// Moves its times by a step of the clock, if there was one.
     pub fn follow(&mut self, schedule: &JobSchedule, clock: WallClock) {
         if let Some(step) = clock.step_since(*self.boot.get_or_insert(clock.boot)) {
-            let (due, shifted) = (
-                schedule.after_step(self.due(schedule), step, clock.now),
-                self.shifted(step),
-            );
+            let (due, shifted) =
+                (schedule.after_step(self.due(schedule), step, clock.now), self.shifted(step));
             *self = Self {
-                stepped: due.map(|due| ClockStep {
-                    at: shifted.newest(),
-                    due,
-                }),
+                stepped: due.map(|due| ClockStep { at: shifted.newest(), due }),
                 boot: Some(clock.boot),
                 ..shifted
             };
@@ -262,30 +247,20 @@ impl JobRecord {
         let known = match (name, outcome) {
             (None, None) => None,
             (None, Some(_)) => self.latest().1.last(),
-            (Some(name), _) => self
-                .runs
-                .iter()
-                .rfind(|run| run.name() == name)
-                .filter(|run| match outcome {
+            (Some(name), _) => {
+                self.runs.iter().rfind(|run| run.name() == name).filter(|run| match outcome {
                     Some(_) => run.ended.is_none(),
                     // The end of a short run can overtake its start.
                     None => {
                         run.started.is_none() && now - run.last() < CLOCK_ERROR.as_millis() as u64
                     }
-                }),
+                })
+            }
         };
-        let report = RunReport {
-            run: name.unwrap_or(random),
-            sent: now,
-            outcome,
-            ..RunReport::default()
-        };
+        let report =
+            RunReport { run: name.unwrap_or(random), sent: now, outcome, ..RunReport::default() };
         let run = self.run_of(&report, known, now);
-        self.add(Run {
-            is_by_http: true,
-            is_awaited: run.is_awaited && name.is_some(),
-            ..run
-        });
+        self.add(Run { is_by_http: true, is_awaited: run.is_awaited && name.is_some(), ..run });
         self.trim();
         run.id
     }
@@ -314,9 +289,7 @@ impl JobRecord {
             sent: report.sent,
             started: match report.outcome {
                 None => Some(now),
-                Some(_) => report
-                    .duration
-                    .map(|duration| now.saturating_sub(duration.into())),
+                Some(_) => report.duration.map(|duration| now.saturating_sub(duration.into())),
             },
             ended: report.outcome.map(|outcome| (now, outcome)),
         }
@@ -344,15 +317,9 @@ impl JobRecord {
         for &run in &other.runs {
             // Both times must be old, because `sent` is by the clock of a sender or of another monitor.
             let was_dropped = run.sent <= self.dropped
-                && run.last()
-                    <= self
-                        .dropped_at
-                        .saturating_add(CLOCK_ERROR.as_millis() as u64);
+                && run.last() <= self.dropped_at.saturating_add(CLOCK_ERROR.as_millis() as u64);
             if !was_dropped || self.runs.iter().any(|known| known.id == run.id) {
-                self.add(Run {
-                    is_awaited: run.is_awaited && !self.may_have_dropped(&run),
-                    ..run
-                });
+                self.add(Run { is_awaited: run.is_awaited && !self.may_have_dropped(&run), ..run });
             }
         }
         self.last_success = self.last_success.or(other.last_success);
@@ -384,16 +351,15 @@ impl JobRecord {
             // The senders' clocks may have gone back, too, but need not have gone forward.
             dropped: self.dropped.saturating_add_signed(offset.min(0)),
             dropped_at: shift(self.dropped_at),
-            stepped: self.stepped.map(|step| ClockStep {
-                at: shift(step.at),
-                due: shift(step.due),
-            }),
+            stepped: self
+                .stepped
+                .map(|step| ClockStep { at: shift(step.at), due: shift(step.due) }),
             maintenance: (self.maintenance.as_ref()).map(|time| shift(time.start)..shift(time.end)),
             excused_until: self.excused_until.map(shift),
-            refusal: self.refusal.clone().map(|refusal| Refusal {
-                time: shift(refusal.time),
-                ..refusal
-            }),
+            refusal: self
+                .refusal
+                .clone()
+                .map(|refusal| Refusal { time: shift(refusal.time), ..refusal }),
             ..self.clone()
         }
     }
@@ -401,9 +367,7 @@ impl JobRecord {
     fn add(&mut self, run: Run) -> BeatFate {
         match self.runs.iter_mut().find(|known| known.id == run.id) {
             Some(known) if known.ended.is_some() || run.ended.is_none() => {
-                known.started = known
-                    .started
-                    .or(run.started.map(|time| time.min(known.last())));
+                known.started = known.started.or(run.started.map(|time| time.min(known.last())));
                 // Of two results for one run, the failure counts.
                 if let (Some((_, first @ Outcome::SUCCESS)), Some((_, second))) =
                     (&mut known.ended, run.ended)
@@ -431,16 +395,11 @@ impl JobRecord {
             // A job that starts repeatedly without an end is judged by its last end and the first start after it.
             let open = self.first_open();
             let oldest = self.oldest_dispensable();
-            let dropped = self
-                .runs
-                .remove(if oldest + 1 < open { oldest } else { open + 1 });
+            let dropped = self.runs.remove(if oldest + 1 < open { oldest } else { open + 1 });
             self.output.take_if(|output| output.run == dropped.id);
             // A sender's clock that is far ahead must not make all later reports stale.
-            let latest = self.newest().min(
-                dropped
-                    .last()
-                    .saturating_add(CLOCK_ERROR.as_millis() as u64),
-            );
+            let latest =
+                self.newest().min(dropped.last().saturating_add(CLOCK_ERROR.as_millis() as u64));
             self.dropped = self.dropped.max(dropped.sent.min(latest));
             self.dropped_at = self.dropped_at.max(dropped.last());
         }

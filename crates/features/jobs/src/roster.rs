@@ -61,11 +61,7 @@ struct Inputs {
 
 impl Roster {
     pub fn new(board: Arc<JobBoard>, maintenance: Arc<Maintenance>) -> Self {
-        Self {
-            board,
-            maintenance,
-            ..Self::default()
-        }
+        Self { board, maintenance, ..Self::default() }
     }
 
     fn inputs(&self) -> MutexGuard<'_, Inputs> {
@@ -188,14 +184,9 @@ fn excess_finding<'a>(
         let name = id.rsplit('/').next().unwrap_or(id);
         excess.hosts.contains_key(name) && record.latest().0.is_some()
     });
-    let (severity, since) = before.map_or((Severity::Warning, now), |before| {
-        (before.severity, before.since)
-    });
-    let severity = if has_reported {
-        Severity::Critical
-    } else {
-        severity
-    };
+    let (severity, since) =
+        before.map_or((Severity::Warning, now), |before| (before.severity, before.since));
+    let severity = if has_reported { Severity::Critical } else { severity };
     tracing::warn!(ignored = excess.hosts.values().sum::<u64>(), "{excess}");
     Finding::unwatched("jobs", severity, excess.to_string(), since)
 }
@@ -211,10 +202,8 @@ impl Inputs {
 
     fn set_jobs(&mut self, board: &JobBoard, known: Vec<(String, Arc<JobRecord>)>, now: u64) {
         let (settings, fleet) = (&self.settings, self.fleet.as_deref());
-        let (mut jobs, excess) = fleet.map_or_else(
-            || (settings.jobs.clone(), None),
-            |fleet| settings.jobs_and_excess(fleet),
-        );
+        let (mut jobs, excess) = fleet
+            .map_or_else(|| (settings.jobs.clone(), None), |fleet| settings.jobs_and_excess(fleet));
         // The fleet before the first one has no group.
         let is_complete =
             fleet.is_some_and(|fleet| !fleet.groups.is_empty() && fleet.unread.is_empty());

@@ -51,11 +51,7 @@ impl JobSchedule {
         }
         // If the sender's clock is ahead, the run was the one that is about to be due by this clock.
         let due = self.after(last);
-        if due - last <= self.tolerance(due) {
-            self.after(due)
-        } else {
-            due
-        }
+        if due - last <= self.tolerance(due) { self.after(due) } else { due }
     }
 
     /// Returns when a run is due that was `due` before the clock was stepped to `now`; `None` if the calendar plays no part.

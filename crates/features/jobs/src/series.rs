@@ -8,11 +8,7 @@ use crate::{JobState, Run, board::JobReading, job::NAME_LABEL};
 
 pub(super) fn write(text: &mut Text<'_>, jobs: &[JobReading]) -> io::Result<()> {
     let name = "heartprobe_job_state";
-    text.family(
-        name,
-        "gauge",
-        "1 for the state that a job is in, 0 for the others.",
-    );
+    text.family(name, "gauge", "1 for the state that a job is in, 0 for the others.");
     for reading in jobs {
         for state in JobState::ALL {
             let [job, target] = labels(reading);
@@ -24,9 +20,7 @@ pub(super) fn write(text: &mut Text<'_>, jobs: &[JobReading]) -> io::Result<()> 
     }
     let mut family = |name: &str, help: &str, millis: fn(&JobReading) -> Option<u64>| {
         text.family(name, "gauge", help);
-        for (reading, millis) in jobs
-            .iter()
-            .filter_map(|reading| Some((reading, millis(reading)?)))
+        for (reading, millis) in jobs.iter().filter_map(|reading| Some((reading, millis(reading)?)))
         {
             text.push(&series(name, labels(reading)));
             text.labels(&reading.job.labels);
@@ -48,8 +42,5 @@ pub(super) fn write(text: &mut Text<'_>, jobs: &[JobReading]) -> io::Result<()> 
 }
 
 fn labels(reading: &JobReading) -> [(&str, &str); 2] {
-    [
-        (NAME_LABEL, &reading.job.name),
-        ("target", reading.job.host.as_deref().unwrap_or_default()),
-    ]
+    [(NAME_LABEL, &reading.job.name), ("target", reading.job.host.as_deref().unwrap_or_default())]
 }

@@ -38,14 +38,8 @@ pub enum JobState {
 
 impl JobState {
     /// All known states.
-    pub const ALL: [Self; 6] = [
-        Self::Pending,
-        Self::Ok,
-        Self::Running,
-        Self::Failed,
-        Self::Missed,
-        Self::Overrun,
-    ];
+    pub const ALL: [Self; 6] =
+        [Self::Pending, Self::Ok, Self::Running, Self::Failed, Self::Missed, Self::Overrun];
 
     /// Returns the value of the `state` label.
     pub const fn name(self) -> &'static str {
@@ -93,11 +87,7 @@ impl JobStatus {
     ) -> Self {
         let [grace, max_duration] =
             [schedule.grace, schedule.max_duration].map(|time| time.as_millis() as u64);
-        let excuses = Excuses {
-            schedule,
-            record,
-            coverage,
-        };
+        let excuses = Excuses { schedule, record, coverage };
         let (last, started) = record.latest();
         let counts = |run: &&Run| !record.is_excused(run);
         let open: Vec<_> = started.iter().filter(counts).collect();
@@ -127,37 +117,20 @@ impl JobStatus {
             let allowed = *started..started.saturating_add(max_duration);
             now >= allowed.end && !excuses.hides_end(&allowed)
         };
-        let hung = record
-            .unfinished()
-            .filter(counts)
-            .map(Run::first)
-            .find(hangs);
+        let hung = record.unfinished().filter(counts).map(Run::first).find(hangs);
         let failure = failure(schedule, record);
         let (state, mut fault) = match hung.or(open.first().map(|run| run.first())) {
             Some(started) if now.saturating_sub(started) >= max_duration => {
-                let usual = record
-                    .usual_duration()
-                    .map(|usual| format!(", usually {}", rounded(usual)));
-                let text = format!(
-                    "has run for {}{}",
-                    rounded(now - started),
-                    usual.unwrap_or_default()
-                );
-                (
-                    JobState::Overrun,
-                    Some(JobFault {
-                        since: started + max_duration,
-                        text,
-                    }),
-                )
+                let usual =
+                    record.usual_duration().map(|usual| format!(", usually {}", rounded(usual)));
+                let text =
+                    format!("has run for {}{}", rounded(now - started), usual.unwrap_or_default());
+                (JobState::Overrun, Some(JobFault { since: started + max_duration, text }))
             }
             Some(_) => (JobState::Running, failure),
             None if now >= deadline => (
                 JobState::Missed,
-                Some(JobFault {
-                    since: due,
-                    text: missed(schedule, last, due, now),
-                }),
+                Some(JobFault { since: due, text: missed(schedule, last, due, now) }),
             ),
             None if !started.is_empty() => (JobState::Running, failure),
             None if failure.is_some() => (JobState::Failed, failure),
@@ -165,10 +138,8 @@ impl JobStatus {
             None => (JobState::Ok, None),
         };
         if let Some((fault, refusal)) = fault.as_mut().zip(record.refusal_since_last_run()) {
-            fault.text = format!(
-                "{}; its last request was refused ({})",
-                fault.text, refusal.reason
-            );
+            fault.text =
+                format!("{}; its last request was refused ({})", fault.text, refusal.reason);
         }
         let unended = record.runs().iter().filter(|run| run.ended.is_none());
         let changes = unended.map(|run| run.first().saturating_add(max_duration));

@@ -55,10 +55,7 @@ const RECENT: SavedFile = SavedFile {
 };
 
 /// A [`ListeningCoverage`] as JSON.
-const COVERAGE: Supplement = Supplement {
-    name: "jobs-listened",
-    most_bytes: 1 << 20,
-};
+const COVERAGE: Supplement = Supplement { name: "jobs-listened", most_bytes: 1 << 20 };
 
 const MESSAGES: Messages = Messages {
     failure: "cannot save the runs of jobs in",
@@ -94,10 +91,7 @@ struct Content<R> {
 }
 
 fn boot_id() -> String {
-    fs::read_to_string("/proc/sys/kernel/random/boot_id")
-        .unwrap_or_default()
-        .trim()
-        .to_owned()
+    fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().to_owned()
 }
 
 fn parse(content: &[u8]) -> Result<Content<JobRecord>, ReadError> {
@@ -112,30 +106,20 @@ pub(super) async fn read(folder: &Path) -> Reading<Option<SavedJobs>> {
 
 fn read_files(folder: &Path) -> Option<SavedJobs> {
     let all = ALL.read(folder, |content| parse(&content));
-    let recent = RECENT.read(folder, |content| {
-        (!content.is_empty()).then(|| parse(&content)).transpose()
-    });
+    let recent =
+        RECENT.read(folder, |content| (!content.is_empty()).then(|| parse(&content)).transpose());
     let mut all = all?;
     let is_valid = compat::clears_recent_runs(all.boot_id.as_deref());
     if let Some(mut recent) = recent.flatten().filter(|_| is_valid) {
         all.records.append(&mut recent.records);
-        all = Content {
-            records: all.records,
-            ..recent
-        };
+        all = Content { records: all.records, ..recent };
     }
     let newer = all.written.and_then(|base| COVERAGE.read(folder, base));
     let newer = newer.and_then(|json| serde_json::from_slice(&json).ok());
     Some(SavedJobs {
         coverage: newer.unwrap_or(all.coverage),
-        records: all
-            .records
-            .into_iter()
-            .map(|(id, record)| (id, record.into()))
-            .collect(),
-        is_same_boot: all
-            .boot_id
-            .is_some_and(|id| !id.is_empty() && id == boot_id()),
+        records: all.records.into_iter().map(|(id, record)| (id, record.into())).collect(),
+        is_same_boot: all.boot_id.is_some_and(|id| !id.is_empty() && id == boot_id()),
         was_killed: !all.is_final,
     })
 }
@@ -256,10 +240,8 @@ impl JobFiles {
         unread::check(&path)?;
         file::replace_padded(&path, &packed, RESERVE).or_else(|error| {
             let file = File::options().write(true).open(&path).ok();
-            let fits = |file: &File| {
-                file.metadata()
-                    .is_ok_and(|about| about.len() >= packed.len() as u64)
-            };
+            let fits =
+                |file: &File| file.metadata().is_ok_and(|about| about.len() >= packed.len() as u64);
             // The reader ignores what a longer content has left at the end.
             let mut file = file.filter(fits).ok_or(error)?;
             file.write_all(&packed)?;
@@ -273,11 +255,7 @@ pub(super) async fn keep(board: Arc<JobBoard>, folder: PathBuf) {
     let files = Arc::new(Mutex::new(JobFiles::new(&folder)));
     let (mut tried, failures) = (Instant::now(), FailureLog::new(&MESSAGES));
     loop {
-        let pause = if board.is_empty() {
-            IDLE_INTERVAL
-        } else {
-            POLL_INTERVAL
-        };
+        let pause = if board.is_empty() { IDLE_INTERVAL } else { POLL_INTERVAL };
         let _ = timeout(pause, board.saves.until_wanted()).await;
         let version = board.version();
         if board.saves.result(version).is_some()

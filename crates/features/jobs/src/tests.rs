@@ -41,28 +41,15 @@ impl Trial {
             max_duration: Duration::from_hours(3),
             failed_after: 1,
         };
-        Self {
-            schedule,
-            record,
-            coverage,
-            run: 0,
-            sent: 0,
-        }
+        Self { schedule, record, coverage, run: 0, sent: 0 }
     }
 
     fn cron(text: &str) -> Self {
-        Self::new(Rhythm::Cron(
-            Recurrence::parse(text, TimeZone::UTC).unwrap(),
-        ))
+        Self::new(Rhythm::Cron(Recurrence::parse(text, TimeZone::UTC).unwrap()))
     }
 
     fn report(&mut self, time: u64, outcome: Option<Outcome>) -> RunReport {
-        let report = RunReport {
-            run: self.run,
-            sent: self.sent,
-            outcome,
-            ..RunReport::default()
-        };
+        let report = RunReport { run: self.run, sent: self.sent, outcome, ..RunReport::default() };
         assert_eq!(self.record.receive(&report, START + time), BeatFate::Ok);
         self.record.give_up_runs(&self.schedule, true);
         report
@@ -101,23 +88,14 @@ fn nightly_job_says_what_is_wrong() {
     let mut job = Trial::cron("0 2 * * *");
     assert_eq!(job.says(3 * HOUR - 1), "pending");
     assert_eq!(job.says(3 * HOUR), "missed: did not start at 02:00 UTC");
-    assert_eq!(
-        job.says(DAY),
-        "missed: did not start on 2026-01-01 at 02:00 UTC"
-    );
+    assert_eq!(job.says(DAY), "missed: did not start on 2026-01-01 at 02:00 UTC");
     job.run(DAY + 2 * HOUR, 0);
     assert_eq!(job.says(2 * DAY + 2 * HOUR), "ok");
     job.run(2 * DAY + 2 * HOUR, 3);
     assert_eq!(job.says(3 * DAY), "failed: failed with status 3");
     job.start(3 * DAY + 2 * HOUR);
-    assert_eq!(
-        job.says(3 * DAY + 4 * HOUR),
-        "running: failed with status 3"
-    );
-    assert_eq!(
-        job.says(3 * DAY + 5 * HOUR),
-        "overrun: has run for 3 h, usually 20 min"
-    );
+    assert_eq!(job.says(3 * DAY + 4 * HOUR), "running: failed with status 3");
+    assert_eq!(job.says(3 * DAY + 5 * HOUR), "overrun: has run for 3 h, usually 20 min");
     job.report(3 * DAY + 6 * HOUR, Some(Outcome::SUCCESS));
     assert_eq!(job.says(3 * DAY + 6 * HOUR), "ok");
 }
@@ -150,10 +128,7 @@ fn period_counts_from_the_start_and_can_be_a_year() {
     let mut job = Trial::new(Rhythm::Every(Duration::from_hours(365 * 24)));
     job.run(HOUR, 0);
     assert_eq!(job.says(365 * DAY + 2 * HOUR - 1), "ok");
-    assert_eq!(
-        job.says(365 * DAY + 2 * HOUR),
-        "missed: did not start at 01:00 UTC"
-    );
+    assert_eq!(job.says(365 * DAY + 2 * HOUR), "missed: did not start at 01:00 UTC");
 }
 
 #[test]
@@ -161,10 +136,7 @@ fn run_by_a_clock_that_is_ahead_counts() {
     let mut job = Trial::cron("0 2 * * *");
     job.succeed_without_start(2 * HOUR - 20_000);
     assert_eq!(job.says(DAY), "ok");
-    assert_eq!(
-        job.says(DAY + 3 * HOUR),
-        "missed: did not report the run due at 02:00 UTC"
-    );
+    assert_eq!(job.says(DAY + 3 * HOUR), "missed: did not report the run due at 02:00 UTC");
 }
 
 #[test]
@@ -187,16 +159,8 @@ fn outage_excuses_only_what_it_could_hide() {
         job.says(time)
     };
     let missed = "missed: did not start at 02:00 UTC";
-    assert_eq!(
-        after(12 * HOUR, 8 * HOUR, DAY + 3 * HOUR),
-        missed,
-        "nothing was due"
-    );
-    assert_eq!(
-        after(DAY + 2 * HOUR, MINUTE, DAY + 6 * HOUR),
-        missed,
-        "its end would have arrived"
-    );
+    assert_eq!(after(12 * HOUR, 8 * HOUR, DAY + 3 * HOUR), missed, "nothing was due");
+    assert_eq!(after(DAY + 2 * HOUR, MINUTE, DAY + 6 * HOUR), missed, "its end would have arrived");
     assert_eq!(after(12 * HOUR, 3 * DAY, 4 * DAY), "ok");
     assert_eq!(after(12 * HOUR, 3 * DAY, 4 * DAY + 3 * HOUR), missed);
 }
@@ -230,10 +194,7 @@ fn job_that_starts_each_minute_and_never_ends_is_found() {
     for minute in 21..=201 {
         job.start(minute * MINUTE);
     }
-    assert_eq!(
-        job.says(201 * MINUTE),
-        "overrun: has run for 3 h, usually 20 min"
-    );
+    assert_eq!(job.says(201 * MINUTE), "overrun: has run for 3 h, usually 20 min");
 }
 
 #[test]

@@ -43,10 +43,7 @@ impl BeatTokens {
 
     /// Has a subject use this token, and no derived one.
     pub(super) fn add(&mut self, token: String, subject: TokenSubject) -> Result<(), &'static str> {
-        if !token
-            .bytes()
-            .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
-        {
+        if !token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) {
             return Err(
                 "a token consists of letters, digits, - and _; of a URL, write only the last part",
             );
@@ -78,11 +75,7 @@ impl BeatTokens {
         let given = digest_of(token);
         let derived = || {
             let bytes = BASE64_URL_SAFE_NO_PAD.decode(token).ok()?;
-            let subject = bytes
-                .as_chunks()
-                .0
-                .first_chunk::<2>()?
-                .map(u64::from_be_bytes);
+            let subject = bytes.as_chunks().0.first_chunk::<2>()?.map(u64::from_be_bytes);
             (digest_of(&self.token(subject)?) == given).then_some(subject)
         };
         self.chosen.get(&given).copied().or_else(derived)
@@ -101,11 +94,7 @@ mod tests {
         assert_eq!(BeatTokens::new(Some("two")).subject(&token), None);
         assert_eq!(BeatTokens::default().subject(&token), None);
         for at in 0..token.len() {
-            let other = if token[at..].starts_with('A') {
-                "B"
-            } else {
-                "A"
-            };
+            let other = if token[at..].starts_with('A') { "B" } else { "A" };
             assert_eq!(
                 tokens.subject(&format!("{}{other}{}", &token[..at], &token[at + 1..])),
                 None
@@ -113,10 +102,7 @@ mod tests {
             assert_eq!(tokens.subject(&token[..at]), None);
         }
         tokens.add("chosen".into(), [1, 2]).unwrap();
-        assert_eq!(
-            [tokens.subject("chosen"), tokens.subject(&token)],
-            [Some([1, 2]), None]
-        );
+        assert_eq!([tokens.subject("chosen"), tokens.subject(&token)], [Some([1, 2]), None]);
         assert!(!format!("{tokens:?}").contains("chosen"));
     }
 }

@@ -34,14 +34,10 @@ impl Announcer for AnnouncedJobs<'_> {
     fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
         let board = self.board;
         let changes = board.changes(&mut self.told).into_iter();
-        let mut news: Vec<_> = changes
-            .map(|(id, record)| JobNews::Record(id, (*record).clone()))
-            .collect();
+        let mut news: Vec<_> =
+            changes.map(|(id, record)| JobNews::Record(id, (*record).clone())).collect();
         if let Some(coverage) = board.coverage().filter(|_| !board.is_empty())
-            && self
-                .coverage
-                .replace(coverage.clone())
-                .is_none_or(|told| told != coverage)
+            && self.coverage.replace(coverage.clone()).is_none_or(|told| told != coverage)
         {
             news.push(JobNews::Coverage((*coverage).clone()));
         }
@@ -52,11 +48,7 @@ impl Announcer for AnnouncedJobs<'_> {
 
 impl Topic for JobBoard {
     fn announcer(&self, _to: usize) -> Box<dyn Announcer + '_> {
-        Box::new(AnnouncedJobs {
-            board: self,
-            told: SeenRecords::default(),
-            coverage: None,
-        })
+        Box::new(AnnouncedJobs { board: self, told: SeenRecords::default(), coverage: None })
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {

@@ -27,10 +27,7 @@ impl WallClock {
     /// Reads the clock of this machine.
     pub(crate) fn read() -> Self {
         let (now, boot) = clock::realtime_and_boot();
-        Self {
-            now: now.as_millis() as u64,
-            boot,
-        }
+        Self { now: now.as_millis() as u64, boot }
     }
 
     /// Returns by how many ms the clock was stepped since it showed this boot time.
@@ -41,7 +38,6 @@ impl WallClock {
 
     /// Returns the boot time by the clock of an earlier boot, which has shown `latest`. That clock was ahead if `latest` is in the future.
     pub(crate) fn boot_after(self, latest: u64) -> i64 {
-        self.boot
-            .saturating_add_unsigned(latest.saturating_sub(self.now))
+        self.boot.saturating_add_unsigned(latest.saturating_sub(self.now))
     }
 }

@@ -34,19 +34,12 @@ impl KeyRotation {
         let sessions = &live.observed.sessions;
         let previous = sessions.previous_key.get()?;
         let fleet = live.snapshot_for_verdicts().fleet;
-        let mut services = fleet
-            .services()
-            .filter(|&(number, _)| sessions.uses_previous_key(number));
-        let first = services
-            .by_ref()
-            .take(MAX_NAMES)
-            .filter_map(|(_, service)| {
-                let host = fleet.id_of(fleet.host_of(service)?);
-                Some(format!(
-                    "{} on {}/{}",
-                    service.name, host.group, host.target
-                ))
-            });
+        let mut services =
+            fleet.services().filter(|&(number, _)| sessions.uses_previous_key(number));
+        let first = services.by_ref().take(MAX_NAMES).filter_map(|(_, service)| {
+            let host = fleet.id_of(fleet.host_of(service)?);
+            Some(format!("{} on {}/{}", service.name, host.group, host.target))
+        });
         let mut names: Vec<_> = first.collect();
         for extension in live.extensions.all().iter() {
             names.extend(extension.users_of_key(previous));
@@ -77,21 +70,13 @@ impl Feature for KeyRotation {
 impl Extension for KeyRotation {
     fn write_series(&self, text: &mut Text<'_>) -> io::Result<()> {
         const NAME: &str = "heartprobe_previous_key_senders";
-        text.family(
-            NAME,
-            "gauge",
-            "Services and jobs that still sign with the previous key.",
-        );
-        self.senders()
-            .map_or(Ok(()), |(count, _)| text.sample(NAME, [], count as u64))
+        text.family(NAME, "gauge", "Services and jobs that still sign with the previous key.");
+        self.senders().map_or(Ok(()), |(count, _)| text.sample(NAME, [], count as u64))
     }
 
     fn add_to_summary(&self, fields: &mut Map<String, Value>, is_whole_fleet: bool) {
         if is_whole_fleet && let Some((senders, first)) = self.senders() {
-            fields.insert(
-                "previous_key".into(),
-                json!({"senders": senders, "first": first}),
-            );
+            fields.insert("previous_key".into(), json!({"senders": senders, "first": first}));
         }
     }
 }

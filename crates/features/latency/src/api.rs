@@ -168,16 +168,10 @@ async fn get_latency(
     let (subject, endpoints) =
         found.map_err(|error| Problem(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))??;
     let mut report = LatencyReport {
-        scope: subject
-            .series
-            .as_ref()
-            .map(|series| series.name().to_owned()),
+        scope: subject.series.as_ref().map(|series| series.name().to_owned()),
         missing: subject.missing.clone(),
         shard: subject.shard,
-        requests: subject
-            .series
-            .iter()
-            .any(|series| board.has_requests(series)),
+        requests: subject.series.iter().any(|series| board.has_requests(series)),
         observers: shard::observers(&shared, subject.elsewhere.as_ref()).await,
         damage: None,
         notices: Vec::new(),
@@ -213,10 +207,7 @@ async fn get_latency(
             return Err(Problem(StatusCode::NOT_FOUND, why));
         }
         let rows = stream::iter([Ok(csv(&report.steps, &endpoints))]);
-        return Ok(heartprobe_web::api::csv::stream(
-            rows,
-            report.damage.as_deref(),
-        ));
+        return Ok(heartprobe_web::api::csv::stream(rows, report.damage.as_deref()));
     }
     if subject.series.is_some() {
         let [since, until] = [times.start, times.end].map(|time| time * 1_000);
@@ -231,11 +222,8 @@ async fn get_latency(
         } else {
             incidents::describe_dropped(&shared, Some(since)).await
         });
-        report.incidents = found
-            .iter()
-            .take(INCIDENTS)
-            .map(|incident| (&**incident).into())
-            .collect();
+        report.incidents =
+            found.iter().take(INCIDENTS).map(|incident| (&**incident).into()).collect();
     }
     Ok(answer(&report))
 }
@@ -249,24 +237,10 @@ fn availability(
     let period = |days| {
         let since = now.saturating_sub(days * DAY);
         let tier = Tier::fitting([since, now], now, POINTS / 2);
-        let points = read(
-            folder,
-            key,
-            tier,
-            since.next_multiple_of(tier.step)..now,
-            damaged,
-        )?;
+        let points = read(folder, key, tier, since.next_multiple_of(tier.step)..now, damaged)?;
         let parts: Vec<_> = points
             .iter()
-            .map(|point| {
-                (
-                    Summary {
-                        rtts: None,
-                        ..point.summary
-                    },
-                    tier.step as f64,
-                )
-            })
+            .map(|point| (Summary { rtts: None, ..point.summary }, tier.step as f64))
             .collect();
         let all = Summary::merge(&parts);
         Ok(PeriodAvailability {

@@ -76,9 +76,7 @@ impl Series {
     /// has no label are left out.
     pub fn zones(fleet: &Fleet, target: &Target, topology: &[String]) -> Vec<Self> {
         let labels = fleet.zone_of(target, topology);
-        (1..=labels.len())
-            .map(|depth| Self::zone(&labels[..depth]))
-            .collect()
+        (1..=labels.len()).map(|depth| Self::zone(&labels[..depth])).collect()
     }
 
     /// Returns the series of the zone with these labels, from coarse to fine.

@@ -79,12 +79,7 @@ impl Record for PingCounts {
         let unreachable = (pop(RATIO_BITS) as f64 / most(RATIO_BITS)).powi(2);
         let observed = pop(OBSERVED_BITS) as f64 / most(OBSERVED_BITS);
         let lost = pop(LOST_BITS);
-        Some(Self {
-            sent: pop(SENT_BITS),
-            lost,
-            observed,
-            unreachable,
-        })
+        Some(Self { sent: pop(SENT_BITS), lost, observed, unreachable })
     }
 }
 
@@ -98,28 +93,17 @@ mod tests {
     const KEY: u64 = 7;
     const START: u64 = 100 * 86_400;
 
-    const SUMMARY: Summary = Summary {
-        rtts: None,
-        loss: Some(0.25),
-        observed: 1.0,
-        down: 0.0,
-        is_maintenance: false,
-    };
+    const SUMMARY: Summary =
+        Summary { rtts: None, loss: Some(0.25), observed: 1.0, down: 0.0, is_maintenance: false };
 
-    const MINUTE: PingCounts = PingCounts {
-        sent: 2_424,
-        lost: 606,
-        observed: 1.0,
-        unreachable: 0.0,
-    };
+    const MINUTE: PingCounts =
+        PingCounts { sent: 2_424, lost: 606, observed: 1.0, unreachable: 0.0 };
 
     fn counts_of_steps(folder: &Path, tier: Tier) -> Vec<Option<(u64, u64)>> {
         let mut damaged = DamagedFiles::new();
         let steps = read_steps(folder, KEY, tier, &(START..START + 86_400), &mut damaged).unwrap();
         assert_eq!(damaged, DamagedFiles::new());
-        let counts = steps
-            .iter()
-            .map(|step| step.pings_sent.zip(step.pings_lost));
+        let counts = steps.iter().map(|step| step.pings_sent.zip(step.pings_lost));
         counts.collect()
     }
 
@@ -146,9 +130,7 @@ mod tests {
             // The monitor restarts in between.
             let mut store = Store::new(folder.path().into(), u64::MAX);
             for time in minutes.map(|minute| START + 60 * minute) {
-                store
-                    .append_with_counts(time, &[(KEY, SUMMARY)], &[(KEY, MINUTE)])
-                    .unwrap();
+                store.append_with_counts(time, &[(KEY, SUMMARY)], &[(KEY, MINUTE)]).unwrap();
             }
         }
         for tier in TIERS {
@@ -164,14 +146,9 @@ mod tests {
         let mut store = Store::new(folder.path().into(), u64::MAX);
         for minute in 0..30 {
             let counts = Vec::from_iter((minute >= 5).then_some((KEY, MINUTE)));
-            store
-                .append_with_counts(START + 60 * minute, &[(KEY, SUMMARY)], &counts)
-                .unwrap();
+            store.append_with_counts(START + 60 * minute, &[(KEY, SUMMARY)], &counts).unwrap();
         }
-        assert_eq!(
-            counts_of_steps(folder.path(), TIERS[1]),
-            [None, Some((15 * 2_424, 15 * 606))]
-        );
+        assert_eq!(counts_of_steps(folder.path(), TIERS[1]), [None, Some((15 * 2_424, 15 * 606))]);
         // An older release sees only the other files.
         fs::remove_dir_all(folder.path().join(COUNTS_FOLDER)).unwrap();
         let mut damaged = DamagedFiles::new();
@@ -183,9 +160,7 @@ mod tests {
     fn counts_share_the_limit_of_the_history() {
         let folder = tempfile::tempdir().unwrap();
         let mut store = Store::new(folder.path().into(), u64::MAX);
-        store
-            .append_with_counts(START, &[(KEY, SUMMARY)], &[(KEY, MINUTE)])
-            .unwrap();
+        store.append_with_counts(START, &[(KEY, SUMMARY)], &[(KEY, MINUTE)]).unwrap();
         let mut smaller = Store::new(folder.path().into(), 1);
         smaller.append(START + 60, &[]).unwrap();
         let minutes = folder.path().join(COUNTS_FOLDER).join(TIERS[0].name);
@@ -198,17 +173,10 @@ mod tests {
         let mut store = Store::new(folder.path().into(), u64::MAX);
         for minute in 0..180 {
             let counts = Vec::from_iter((minute != 5).then_some((KEY, MINUTE)));
-            store
-                .append_with_counts(START + 60 * minute, &[(KEY, SUMMARY)], &counts)
-                .unwrap();
+            store.append_with_counts(START + 60 * minute, &[(KEY, SUMMARY)], &counts).unwrap();
         }
         for tier in &TIERS[1..] {
-            assert_eq!(
-                counts_of_steps(folder.path(), *tier)[0],
-                None,
-                "{}",
-                tier.name
-            );
+            assert_eq!(counts_of_steps(folder.path(), *tier)[0], None, "{}", tier.name);
         }
     }
 

@@ -145,10 +145,7 @@ mod tests {
     #[test]
     fn configured_source_replaces_that_of_the_route() {
         let destination = Ipv4Addr::LOCALHOST.into();
-        let configured = Egress {
-            source: Some([192, 0, 2, 1].into()),
-            ..Egress::default()
-        };
+        let configured = Egress { source: Some([192, 0, 2, 1].into()), ..Egress::default() };
         assert_eq!(
             [Egress::default(), configured].map(|egress| source(&egress, destination).unwrap()),
             ["127.0.0.1", "192.0.2.1"]

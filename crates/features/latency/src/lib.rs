@@ -87,12 +87,7 @@ const FINE_SPAN: u64 = 900;
 
 impl Tier {
     const fn new(name: &'static str, step: u64, days: u64, rows: u64) -> Self {
-        Self {
-            name,
-            step,
-            days,
-            rows,
-        }
+        Self { name, step, days, rows }
     }
 
     /// Returns the finest tier that still has `since` at `now`, and at most `points` steps from then to `until`.
@@ -101,10 +96,7 @@ impl Tier {
             now.saturating_sub(since) <= tier.days * 86_400
                 && until.saturating_sub(since) <= points * tier.step
         };
-        TIERS
-            .into_iter()
-            .find(fits)
-            .unwrap_or(TIERS[TIERS.len() - 1])
+        TIERS.into_iter().find(fits).unwrap_or(TIERS[TIERS.len() - 1])
     }
 
     /// Returns this tier and then the finer ones, which have the steps that it lacks so far.

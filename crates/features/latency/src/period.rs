@@ -81,17 +81,13 @@ pub fn summarize(
     let summaries = reader.summaries(series, tier)?;
     let counts = reader.sums::<PingCounts>(&folder.join(COUNTS_FOLDER), series, tier)?;
     let counts = counts.into_iter().zip(&summaries);
-    let counts: Vec<_> = counts
-        .map(|(counts, summary)| counts.covers(summary, 1).then_some(counts))
-        .collect();
+    let counts: Vec<_> =
+        counts.map(|(counts, summary)| counts.covers(summary, 1).then_some(counts)).collect();
     let recorded = series.iter().zip(counts.iter().copied()).zip(&summaries);
     let recorded = recorded.filter(|(_, summary)| graphs > 0 && summary.observed > 0.0);
     let recorded: Vec<_> = recorded.map(|(counted, _)| counted).collect();
     let graphs = reader.graphs(&recorded, board.tier_for(times, now, GRAPH_STEPS), graphs)?;
-    let notices = [
-        note_damage(reader.damaged),
-        reader.is_coarse.then(|| COARSE.to_owned()),
-    ];
+    let notices = [note_damage(reader.damaged), reader.is_coarse.then(|| COARSE.to_owned())];
     Ok(PeriodSummaries {
         summaries,
         counts,
@@ -116,9 +112,7 @@ impl<'a> PeriodReader<'a> {
     fn new(folder: &'a Path, times: &Range<u64>, series: usize) -> io::Result<Self> {
         let mut starts = [times.end; TIERS.len()];
         for (start, tier) in starts.iter_mut().zip(TIERS) {
-            *start = segment::list(folder, tier)?
-                .first()
-                .map_or(*start, |name| name.first);
+            *start = segment::list(folder, tier)?.first().map_or(*start, |name| name.first);
         }
         let [.., hours, half_days] = starts;
         let first = HALF_DAYS.floor(starts.into_iter().fold(times.end, u64::min));
@@ -216,13 +210,7 @@ mod tests {
         let (folder, series) = (tempfile::tempdir().unwrap(), [Series::group("web")]);
         let store = Store::new(folder.path().into(), u64::MAX);
         let times = 3 * 86_400..73 * 86_400;
-        let step = [(
-            series[0].key(),
-            Summary {
-                observed: 1.0,
-                ..Summary::default()
-            },
-        )];
+        let step = [(series[0].key(), Summary { observed: 1.0, ..Summary::default() })];
         for tier in [HOURS, HALF_DAYS] {
             for time in times.clone().step_by(tier.step as usize) {
                 store.write(tier, time, &step).unwrap();
@@ -252,17 +240,10 @@ mod tests {
         let series = groups.map(|(name, ..)| Series::group(name));
         let (mut step, mut counted) = (Vec::new(), Vec::new());
         for (series, (_, loss, down, unreachable)) in series.iter().zip(groups) {
-            let summary = Summary {
-                loss: Some(loss),
-                observed: 1.0,
-                down,
-                ..Summary::default()
-            };
+            let summary = Summary { loss: Some(loss), observed: 1.0, down, ..Summary::default() };
             step.push((series.key(), summary));
-            let counts = unreachable.map(|unreachable| PingCounts {
-                unreachable,
-                ..PingCounts::default()
-            });
+            let counts =
+                unreachable.map(|unreachable| PingCounts { unreachable, ..PingCounts::default() });
             counted.push((series, counts));
         }
         let store = Store::new(folder.path().into(), u64::MAX);

@@ -21,18 +21,9 @@ fn record(store: &mut Store, minutes: Range<u64>, link: fn(u64) -> u32) {
 
 fn assert_median(folder: &Path, quarter: u64, truth: u32) {
     let start = START + 900 * quarter;
-    let points = read(
-        folder,
-        1,
-        TIERS[1],
-        start..start + 900,
-        &mut DamagedFiles::new(),
-    );
+    let points = read(folder, 1, TIERS[1], start..start + 900, &mut DamagedFiles::new());
     let median = points.unwrap()[0].summary.rtts.unwrap()[2];
-    assert!(
-        median.abs_diff(truth) < truth / 100,
-        "quarter {quarter}: {median}, not {truth}"
-    );
+    assert!(median.abs_diff(truth) < truth / 100, "quarter {quarter}: {median}, not {truth}");
 }
 
 #[test]

@@ -33,9 +33,7 @@ pub fn read(
     damaged: &mut DamagedFiles,
 ) -> io::Result<Vec<Point>> {
     let steps = read_records(folder, key, tier, times, damaged)?.into_iter();
-    Ok(steps
-        .map(|(time, summary)| Point { time, summary })
-        .collect())
+    Ok(steps.map(|(time, summary)| Point { time, summary }).collect())
 }
 
 /// Like [`read`], for any kind of record. Returns them by the start of their step.
@@ -66,9 +64,7 @@ pub(crate) fn read_records<R: Record>(
         }
     }
     let steps = parts.into_iter();
-    Ok(steps
-        .map(|(time, parts)| (time, R::merge(&parts)))
-        .collect())
+    Ok(steps.map(|(time, parts)| (time, R::merge(&parts))).collect())
 }
 
 /// Returns whether any series has a step that begins within `times`.
@@ -77,9 +73,7 @@ pub(crate) fn has_steps(folder: &Path, tier: Tier, times: &Range<u64>) -> io::Re
     segment::visit(folder, tier, times, &mut DamagedFiles::new(), |segment| {
         let keys = segment.keys();
         is_found = is_found
-            || segment
-                .steps(times)
-                .any(|time| !segment.read::<Summary>(time, 0, &keys).is_empty());
+            || segment.steps(times).any(|time| !segment.read::<Summary>(time, 0, &keys).is_empty());
     })?;
     Ok(is_found)
 }
@@ -100,13 +94,8 @@ pub(crate) fn scan<R: Record>(
         let mut read_until = times.start;
         segment::visit(folder, source, &times, damaged, |segment| {
             let columns = segment.keys().into_iter().enumerate();
-            let columns: Vec<_> = columns
-                .filter(|(_, key)| positions.contains_key(key))
-                .collect();
-            for time in segment
-                .steps(&times)
-                .take_while(|_| !threads::is_abandoned())
-            {
+            let columns: Vec<_> = columns.filter(|(_, key)| positions.contains_key(key)).collect();
+            for time in segment.steps(&times).take_while(|_| !threads::is_abandoned()) {
                 for (key, record) in segment.read_columns(time, &columns) {
                     take(positions[&key], record, source);
                     read_until = read_until.max(time + source.step);

@@ -52,12 +52,7 @@ impl Samples {
         };
         self.offered += 1;
         // Not every n-th one, which could always be a host of the same site.
-        if self
-            .offered
-            .wrapping_mul(0x9e37_79b9_7f4a_7c15)
-            .leading_zeros()
-            >= self.halvings
-        {
+        if self.offered.wrapping_mul(0x9e37_79b9_7f4a_7c15).leading_zeros() >= self.halvings {
             self.rtts.push(PackedRtt::new(rtt.into()));
         }
         if self.rtts.len() >= MAX_RTTS {
@@ -114,11 +109,7 @@ impl Samples {
         };
         let mut rtts = std::mem::take(&mut self.rtts);
         rtts.clear();
-        *self = Self {
-            rtts,
-            correction: (self.correction - up).max(0.0),
-            ..Self::default()
-        };
+        *self = Self { rtts, correction: (self.correction - up).max(0.0), ..Self::default() };
         Some(summary)
     }
 }

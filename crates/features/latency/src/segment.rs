@@ -53,17 +53,12 @@ pub(crate) fn list(folder: &Path, tier: Tier) -> io::Result<Vec<SegmentName>> {
     let parse = |path: PathBuf| {
         let (first, serial) = path.file_name()?.to_str()?.split_once('.')?;
         Some(SegmentName {
-            first: first
-                .parse()
-                .ok()
-                .filter(|&first| first < 1 << 48 && first % tier.step == 0)?,
+            first: first.parse().ok().filter(|&first| first < 1 << 48 && first % tier.step == 0)?,
             serial: serial.parse().ok()?,
             path,
         })
     };
-    let mut names: Vec<_> = entries
-        .filter_map(|entry| parse(entry.ok()?.path()))
-        .collect();
+    let mut names: Vec<_> = entries.filter_map(|entry| parse(entry.ok()?.path())).collect();
     names.sort_unstable();
     Ok(names)
 }
@@ -111,11 +106,7 @@ impl SegmentName {
 
     /// Opens it; `None` if it is gone, damaged, or of another version.
     pub fn open(&self, tier: Tier, write: bool) -> Option<Segment> {
-        let file = File::options()
-            .read(true)
-            .write(write)
-            .open(&self.path)
-            .ok()?;
+        let file = File::options().read(true).write(write).open(&self.path).ok()?;
         let mut header = [0; HEADER as usize];
         file.read_exact_at(&mut header, 0).ok()?;
         let columns = u32::from_le_bytes(header.strip_prefix(&MAGIC)?.try_into().ok()?) as usize;
@@ -132,41 +123,21 @@ impl SegmentName {
 impl Segment {
     /// Creates one that begins at `first`, with room for so many series and a few more.
     pub fn create(folder: &Path, tier: Tier, first: u64, series: usize) -> io::Result<Self> {
-        let taken = list(folder, tier)?
-            .into_iter()
-            .filter(|name| name.first == first);
-        let serial = taken
-            .map(|name| name.serial.saturating_add(1))
-            .max()
-            .unwrap_or(0);
+        let taken = list(folder, tier)?.into_iter().filter(|name| name.first == first);
+        let serial = taken.map(|name| name.serial.saturating_add(1)).max().unwrap_or(0);
         let folder = folder.join(tier.name);
         fs::create_dir_all(&folder)?;
         let path = folder.join(format!("{first}.{serial}"));
-        let file = File::options()
-            .read(true)
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&path)?;
+        let file =
+            File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
         let columns = series + series / 20 + 8;
-        let header = [
-            &MAGIC[..],
-            &(columns as u32).to_le_bytes(),
-            &vec![0; 8 * columns],
-        ]
-        .concat();
+        let header = [&MAGIC[..], &(columns as u32).to_le_bytes(), &vec![0; 8 * columns]].concat();
         if let Err(error) = file.write_all_at(&header, 0) {
             // Otherwise a full disk would get an empty file each minute.
             let _ = fs::remove_file(path);
             return Err(error);
         }
-        Ok(Self {
-            file,
-            tier,
-            first,
-            columns,
-            has_bad_record: Cell::new(false),
-        })
+        Ok(Self { file, tier, first, columns, has_bad_record: Cell::new(false) })
     }
 
     /// Returns the key of each column; none if the file is cut off.
@@ -180,9 +151,8 @@ impl Segment {
     /// Returns the times from its first step to the end of the last that was written.
     pub fn written(&self) -> Range<u64> {
         let length = self.file.metadata().map_or(0, |file| file.len());
-        let rows = length
-            .saturating_sub(self.offset(self.first))
-            .div_ceil((self.columns * RECORD) as u64);
+        let rows =
+            length.saturating_sub(self.offset(self.first)).div_ceil((self.columns * RECORD) as u64);
         self.first..self.first + rows.min(self.tier.rows) * self.tier.step
     }
 
@@ -195,10 +165,7 @@ impl Segment {
     /// Returns its written steps that begin within `times`.
     pub fn steps(&self, times: &Range<u64>) -> impl Iterator<Item = u64> + use<> {
         let written = self.written();
-        let first = times
-            .start
-            .next_multiple_of(self.tier.step)
-            .max(written.start);
+        let first = times.start.next_multiple_of(self.tier.step).max(written.start);
         (first..times.end.min(written.end)).step_by(self.tier.step as usize)
     }
 
@@ -211,9 +178,7 @@ impl Segment {
     pub fn write<R: Record>(&self, time: u64, series: &[(u64, R)]) -> io::Result<bool> {
         let mut keys = self.keys();
         let known: HashMap<_, _> = keys.iter().copied().zip(0..).collect();
-        let free: Vec<usize> = (0..keys.len())
-            .filter(|&column| keys[column] == 0)
-            .collect();
+        let free: Vec<usize> = (0..keys.len()).filter(|&column| keys[column] == 0).collect();
         let (mut left, mut row) = (free.iter().copied(), vec![[0; RECORD]; self.columns]);
         for &(key, record) in series {
             let Some(column) = known.get(&key).copied().or_else(|| left.next()) else {
@@ -228,8 +193,7 @@ impl Segment {
             let keys: Vec<_> = keys.into_iter().flat_map(u64::to_le_bytes).collect();
             self.file.write_all_at(&keys, HEADER)?;
         }
-        self.file
-            .write_all_at(row.as_flattened(), self.offset(time))?;
+        self.file.write_all_at(row.as_flattened(), self.offset(time))?;
         Ok(true)
     }
 
@@ -250,11 +214,7 @@ impl Segment {
             let (first, last) = (run[0].0, run[run.len() - 1].0);
             records.resize(last - first + 1, [0; RECORD]);
             let offset = self.offset(time) + (first * RECORD) as u64;
-            if self
-                .file
-                .read_exact_at(records.as_flattened_mut(), offset)
-                .is_ok()
-            {
+            if self.file.read_exact_at(records.as_flattened_mut(), offset).is_ok() {
                 found.extend(run.iter().filter_map(|&(column, key)| {
                     Some((key, R::decode(&records[column - first], key, time)?))
                 }));
@@ -267,10 +227,9 @@ impl Segment {
     pub fn read<R: Record>(&self, time: u64, first: usize, keys: &[u64]) -> Vec<(u64, R)> {
         let mut records = vec![[0; RECORD]; keys.len()];
         // What is cut off or unreadable stays zeros, and spoils no other step.
-        let read = self.file.read_exact_at(
-            records.as_flattened_mut(),
-            self.offset(time) + (first * RECORD) as u64,
-        );
+        let read = self
+            .file
+            .read_exact_at(records.as_flattened_mut(), self.offset(time) + (first * RECORD) as u64);
         let decode = |(record, &key)| Some((key, R::decode(record, key, time)?));
         let decoded: Vec<_> = records.iter().zip(keys).filter_map(decode).collect();
         let written = records.iter().filter(|&&record| record != [0; RECORD]);

@@ -17,13 +17,7 @@ pub(super) fn write(text: &mut Text<'_>, scopes: &[(Series, Summary)]) -> io::Re
     );
     for (series, summary) in scopes {
         for (rtt, percentile) in summary.rtts.into_iter().flatten().zip(PERCENTILES) {
-            text.series(
-                RTT,
-                [
-                    ("scope", series.name()),
-                    ("percentile", &percentile.to_string()),
-                ],
-            );
+            text.series(RTT, [("scope", series.name()), ("percentile", &percentile.to_string())]);
             text.seconds(rtt.into());
             text.end()?;
         }

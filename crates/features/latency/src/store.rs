@@ -98,9 +98,7 @@ impl Store {
         let folder = self.folder.join(COUNTS_FOLDER);
         for (finer, tier, ended) in ended_steps(last, time) {
             let parts = parts_of_step(&folder, finer, tier, ended, &mut self.damaged)?;
-            let sums = parts
-                .iter()
-                .map(|(&key, parts)| (key, PingCounts::merge(parts)));
+            let sums = parts.iter().map(|(&key, parts)| (key, PingCounts::merge(parts)));
             write_step(&folder, tier, ended, &sums.collect::<Vec<_>>())?;
         }
         write_step(&folder, TIERS[0], time, counts)
@@ -153,9 +151,7 @@ impl Store {
             .rev()
             .filter(|name| name.first <= time)
             .filter_map(|name| Some(name.open(tier, false)?.written()));
-        Ok(written
-            .find(|times| !times.is_empty())
-            .map(|times| time.min(times.end - tier.step)))
+        Ok(written.find(|times| !times.is_empty()).map(|times| time.min(times.end - tier.step)))
     }
 
     /// Returns the step of a tier at `time`, from the steps of the finer one.
@@ -189,10 +185,7 @@ impl Store {
     /// allowance of their own: if the clock was ahead for days, they must not displace the present.
     fn prune(&mut self, now: u64) -> io::Result<()> {
         let (folders, mut tiers) = (self.folders(), Vec::new());
-        for (folder, tier) in folders
-            .iter()
-            .flat_map(|folder| TIERS.map(|tier| (folder, tier)))
-        {
+        for (folder, tier) in folders.iter().flat_map(|folder| TIERS.map(|tier| (folder, tier))) {
             let (mut kept, mut seconds) = (Vec::new(), [0; 2]);
             for name in segment::list(folder, tier)?.into_iter().rev() {
                 let seconds = &mut seconds[usize::from(name.first > now)];
@@ -212,10 +205,8 @@ impl Store {
         let size =
             |files: &Vec<(u64, SegmentName)>| files.iter().map(|(bytes, _)| bytes).sum::<u64>();
         while tiers.iter().map(size).sum::<u64>() > self.most_bytes
-            && let Some((_, farthest)) = tiers
-                .iter_mut()
-                .max_by_key(|files| size(files))
-                .and_then(Vec::pop)
+            && let Some((_, farthest)) =
+                tiers.iter_mut().max_by_key(|files| size(files)).and_then(Vec::pop)
         {
             fs::remove_file(farthest.path)?;
         }
@@ -244,17 +235,12 @@ fn parts_of_step<R: Record>(
     let mut steps = HashMap::new();
     segment::visit(folder, finer, &times, damaged, |segment| {
         let keys = segment.keys();
-        let rows = segment
-            .steps(&times)
-            .map(|step| (step, segment.read::<R>(step, 0, &keys)));
+        let rows = segment.steps(&times).map(|step| (step, segment.read::<R>(step, 0, &keys)));
         steps.extend(rows.filter(|(_, row)| !row.is_empty()));
     })?;
     let mut parts: HashMap<u64, Vec<_>> = HashMap::new();
     for (key, record) in steps.into_values().flatten() {
-        parts
-            .entry(key)
-            .or_default()
-            .push((record, finer.step as f64 / tier.step as f64));
+        parts.entry(key).or_default().push((record, finer.step as f64 / tier.step as f64));
     }
     Ok(parts)
 }
@@ -276,7 +262,5 @@ fn write_step<R: Record>(
     {
         return Ok(());
     }
-    Segment::create(folder, tier, time, series.len())?
-        .write(time, series)
-        .map(drop)
+    Segment::create(folder, tier, time, series.len())?.write(time, series).map(drop)
 }

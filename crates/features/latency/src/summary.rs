@@ -36,16 +36,12 @@ impl Summary {
     /// Merges the summaries of parts of a step, each with its fraction of the step. Percentiles are those of the mixture.
     pub fn merge(parts: &[(Self, f64)]) -> Self {
         let sum = |of: &dyn Fn(&Self) -> f64| {
-            parts
-                .iter()
-                .map(|(part, length)| of(part) * length)
-                .sum::<f64>()
+            parts.iter().map(|(part, length)| of(part) * length).sum::<f64>()
         };
         // Hosts in maintenance are not observed, but still answer.
         let pings = |part: &Self| (part.observed * (1.0 - part.down)).max(0.02);
-        let rtts = parts
-            .iter()
-            .filter_map(|(part, length)| Some((part.rtts?, pings(part) * length)));
+        let rtts =
+            parts.iter().filter_map(|(part, length)| Some((part.rtts?, pings(part) * length)));
         let mut rtts: Vec<_> = rtts
             .flat_map(|(rtts, weight)| rtts.into_iter().zip(MASSES.map(|mass| mass * weight)))
             .collect();
@@ -67,9 +63,7 @@ impl Summary {
         let with_loss = sum(&|part| part.loss.map_or(0.0, |_| pings(part)));
         let observed = sum(&|part| part.observed);
         Self {
-            rtts: rtts
-                .last()
-                .map(|&(last, _)| PERCENTILES.map(|one| percentile(last, one))),
+            rtts: rtts.last().map(|&(last, _)| PERCENTILES.map(|one| percentile(last, one))),
             loss: (with_loss > 0.0)
                 .then(|| sum(&|part| part.loss.unwrap_or(0.0) * pings(part)) / with_loss),
             observed,
@@ -91,16 +85,13 @@ impl Record for Summary {
         };
         for rtt in self.rtts.map_or([None; 5], |rtts| rtts.map(Some)) {
             push(
-                rtt.map_or(0.0, |rtt| {
-                    1.0 + (f64::from(rtt) / 1e3).max(1.0).log2() * RTT_STEPS
-                }),
+                rtt.map_or(0.0, |rtt| 1.0 + (f64::from(rtt) / 1e3).max(1.0).log2() * RTT_STEPS),
                 RTT_BITS,
             );
         }
         // Square roots keep small fractions precise. The loss is never 0, so no record looks like a hole.
         push(
-            self.loss
-                .map_or(1.0, |loss| 2.0 + loss.sqrt() * (most(RATIO_BITS) - 2.0)),
+            self.loss.map_or(1.0, |loss| 2.0 + loss.sqrt() * (most(RATIO_BITS) - 2.0)),
             RATIO_BITS,
         );
         push(self.down.sqrt() * most(RATIO_BITS), RATIO_BITS);

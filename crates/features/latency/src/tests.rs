@@ -38,14 +38,7 @@ fn record(
 }
 
 fn points(folder: &Path, key: u64, tier: usize) -> Vec<Point> {
-    read(
-        folder,
-        key,
-        TIERS[tier],
-        START..START + 1_000 * HOUR,
-        &mut DamagedFiles::new(),
-    )
-    .unwrap()
+    read(folder, key, TIERS[tier], START..START + 1_000 * HOUR, &mut DamagedFiles::new()).unwrap()
 }
 
 fn median(point: &Point) -> u32 {
@@ -53,20 +46,12 @@ fn median(point: &Point) -> u32 {
 }
 
 fn files(folder: &Path, tier: usize) -> Vec<PathBuf> {
-    segment::list(folder, TIERS[tier])
-        .unwrap()
-        .into_iter()
-        .map(|name| name.path)
-        .collect()
+    segment::list(folder, TIERS[tier]).unwrap().into_iter().map(|name| name.path).collect()
 }
 
 #[test]
 fn record_of_format_1_is_read() {
-    let summary = Summary {
-        down: 0.25,
-        is_maintenance: true,
-        ..steady(48, 0.003)
-    };
+    let summary = Summary { down: 0.25, is_maintenance: true, ..steady(48, 0.003) };
     let record = [198, 252, 63, 0, 138, 195, 185, 211, 50, 155, 108, 177];
     assert_eq!(summary.encode(7, START), record);
     let read = Summary::decode(&record, 7, START).unwrap();
@@ -78,16 +63,9 @@ fn record_of_format_1_is_read() {
             && (read.down - 0.25).abs() < 3e-4
             && read.is_maintenance
     );
-    assert_eq!(
-        Summary::decode(&record, 8, START),
-        None,
-        "of another series"
-    );
+    assert_eq!(Summary::decode(&record, 8, START), None, "of another series");
     let silent = Summary::default();
-    assert_eq!(
-        Summary::decode(&silent.encode(7, START), 7, START),
-        Some(silent)
-    );
+    assert_eq!(Summary::decode(&silent.encode(7, START), 7, START), Some(silent));
 }
 
 #[test]
@@ -97,28 +75,18 @@ fn samples_of_many_hosts_keep_their_percentiles() {
         // Hosts of two sites alternate.
         let rtt = sample % 2 * 10_000 + sample / 2 % 10_000;
         samples.add(
-            if sample % 10 == 0 {
-                HostState::Down
-            } else {
-                HostState::Up
-            },
+            if sample % 10 == 0 { HostState::Down } else { HostState::Up },
             Some(rtt),
             [19, 1],
         );
     }
     let summary = samples.take(0.5).unwrap();
-    for (found, right) in summary
-        .rtts
-        .unwrap()
-        .into_iter()
-        .zip([1_000, 5_000, 10_000, 15_000, 19_000])
+    for (found, right) in
+        summary.rtts.unwrap().into_iter().zip([1_000, 5_000, 10_000, 15_000, 19_000])
     {
         assert!(found.abs_diff(right) < 600, "{summary:?}");
     }
-    assert_eq!(
-        (summary.loss, summary.down, summary.observed),
-        (Some(0.05), 0.1, 0.5)
-    );
+    assert_eq!((summary.loss, summary.down, summary.observed), (Some(0.05), 0.1, 0.5));
     assert_eq!(samples.take(1.0), None);
 }
 
@@ -146,10 +114,7 @@ fn merged_steps_keep_the_percentiles_of_a_heavy_tail() {
         };
         vec![summary(1), summary(20)]
     });
-    for (hosts, tier) in [1, 20]
-        .into_iter()
-        .flat_map(|hosts| [1, 2, 3].map(|tier| (hosts, tier)))
-    {
+    for (hosts, tier) in [1, 20].into_iter().flat_map(|hosts| [1, 2, 3].map(|tier| (hosts, tier))) {
         // Without the samples, as after a restart, minutes give a host's median no better.
         let max_error = if (hosts, tier) == (1, 1) { 0.03 } else { 0.02 };
         let mut ratios = Vec::new();
@@ -165,18 +130,11 @@ fn merged_steps_keep_the_percentiles_of_a_heavy_tail() {
                 "{} {place}",
                 percentile(50)
             );
-            assert!(
-                (percentile(90)..percentile(97)).contains(&p95),
-                "{} {place}",
-                percentile(95)
-            );
+            assert!((percentile(90)..percentile(97)).contains(&p95), "{} {place}", percentile(95));
             ratios.push(p95 / percentile(95));
         }
         let mean = ratios.iter().sum::<f64>() / ratios.len() as f64;
-        assert!(
-            (0.85..1.15).contains(&mean),
-            "{hosts} hosts, tier {tier}: {mean}"
-        );
+        assert!((0.85..1.15).contains(&mean), "{hosts} hosts, tier {tier}: {mean}");
     }
 }
 
@@ -184,11 +142,7 @@ fn merged_steps_keep_the_percentiles_of_a_heavy_tail() {
 fn coarse_steps_are_complete_although_the_writer_is_killed_each_minute() {
     let folder = tempfile::tempdir().unwrap();
     let series = |minute| {
-        let down = Summary {
-            observed: 1.0,
-            down: 1.0,
-            ..Summary::default()
-        };
+        let down = Summary { observed: 1.0, down: 1.0, ..Summary::default() };
         vec![(
             1,
             match minute {
@@ -199,16 +153,9 @@ fn coarse_steps_are_complete_although_the_writer_is_killed_each_minute() {
         )]
     };
     for minute in 0..140 {
-        record(
-            &mut Store::new(folder.path().into(), u64::MAX),
-            [minute],
-            series,
-        );
+        record(&mut Store::new(folder.path().into(), u64::MAX), [minute], series);
     }
-    assert_eq!(
-        [0, 1, 2, 3].map(|tier| points(folder.path(), 1, tier).len()),
-        [140, 10, 3, 1]
-    );
+    assert_eq!([0, 1, 2, 3].map(|tier| points(folder.path(), 1, tier).len()), [140, 10, 3, 1]);
     let hours = points(folder.path(), 1, 2);
     let percent = |ratio: f64| (100.0 * ratio).round() as u32;
     let figures = |hour: &Point| {
@@ -223,10 +170,7 @@ fn coarse_steps_are_complete_although_the_writer_is_killed_each_minute() {
         hours.iter().map(figures).collect::<Vec<_>>(),
         [[11, 10, 0, 100], [10, 0, 10, 100], [10, 0, 0, 33]]
     );
-    assert!(
-        hours[0].summary.rtts.unwrap()[4] > 40_000_000,
-        "the spread shows the slow third"
-    );
+    assert!(hours[0].summary.rtts.unwrap()[4] > 40_000_000, "the spread shows the slow third");
 }
 
 #[test]
@@ -234,17 +178,12 @@ fn series_come_and_go() {
     let folder = tempfile::tempdir().unwrap();
     let mut store = Store::new(folder.path().into(), u64::MAX);
     record(&mut store, 0..40, |minute| {
-        (1 + minute / 10..=5 + minute)
-            .map(|key| (key, steady(key as u32, 0.0)))
-            .collect()
+        (1 + minute / 10..=5 + minute).map(|key| (key, steady(key as u32, 0.0))).collect()
     });
     assert!((2..6).contains(&files(folder.path(), 0).len()));
     for (key, minutes) in [(1, 10), (5, 40), (30, 15), (99, 0)] {
         assert_eq!(
-            points(folder.path(), key, 0)
-                .iter()
-                .map(median)
-                .collect::<Vec<_>>(),
+            points(folder.path(), key, 0).iter().map(median).collect::<Vec<_>>(),
             vec![key as u32; minutes]
         );
     }
@@ -281,8 +220,7 @@ fn reader_and_writer_name_damaged_files() {
         |_, _| {},
         |file, _| file.write_all_at(b"junk", 0).unwrap(),
         |file, length| {
-            file.write_all_at(b"junk", length - 9 * RECORD as u64)
-                .unwrap();
+            file.write_all_at(b"junk", length - 9 * RECORD as u64).unwrap();
         },
         |file, length| file.set_len(length - 5).unwrap(),
         |file, _| file.set_len(0).unwrap(),
@@ -297,14 +235,7 @@ fn reader_and_writer_name_damaged_files() {
         harm(&file, file.metadata().unwrap().len());
         let expected: DamagedFiles = (number > 0).then_some(path).into_iter().collect();
         let mut damaged = DamagedFiles::new();
-        read(
-            folder.path(),
-            1,
-            TIERS[0],
-            START..START + HOUR,
-            &mut damaged,
-        )
-        .unwrap();
+        read(folder.path(), 1, TIERS[0], START..START + HOUR, &mut damaged).unwrap();
         assert_eq!(damaged, expected, "{number}");
         record(&mut store, [15], series);
         assert_eq!(store.take_damaged(), expected, "{number}");
@@ -328,11 +259,7 @@ fn old_minutes_go_but_not_because_the_clock_jumps() {
     let folder = tempfile::tempdir().unwrap();
     let mut store = Store::new(folder.path().into(), u64::MAX);
     let series = |_| vec![(1, steady(10, 0.0))];
-    record(
-        &mut store,
-        (0..100).chain(9_000_000..9_000_020).chain(100..200),
-        series,
-    );
+    record(&mut store, (0..100).chain(9_000_000..9_000_020).chain(100..200), series);
     assert_eq!(points(folder.path(), 1, 0).len(), 200);
     record(&mut store, 200..3 * 1_440, series);
     let minutes = points(folder.path(), 1, 0).len();
@@ -377,10 +304,7 @@ fn minutes_that_the_clock_repeats_show_the_later_pass() {
 
 #[test]
 fn size_is_bounded() {
-    let records: u64 = TIERS
-        .iter()
-        .map(|tier| tier.days * 86_400 / tier.step + tier.rows)
-        .sum();
+    let records: u64 = TIERS.iter().map(|tier| tier.days * 86_400 / tier.step + tier.rows).sum();
     assert!(
         records * RECORD as u64 * 21 / 20 < SERIES_SIZE * 95 / 100,
         "with room for keys, groups and zones"
@@ -388,41 +312,23 @@ fn size_is_bounded() {
 
     let folder = tempfile::tempdir().unwrap();
     let mut store = Store::new(folder.path().into(), 100_000);
-    record(&mut store, 0..=1_440, |_| {
-        (1..=10).map(|key| (key, steady(10, 0.0))).collect()
-    });
+    record(&mut store, 0..=1_440, |_| (1..=10).map(|key| (key, steady(10, 0.0))).collect());
     let size: u64 = (0..4)
         .flat_map(|tier| files(folder.path(), tier))
         .map(|path| fs::metadata(path).unwrap().len())
         .sum();
     assert!((40_000..101_000).contains(&size), "{size}");
-    assert_eq!(
-        points(folder.path(), 1, 2).len(),
-        25,
-        "the minutes go first"
-    );
+    assert_eq!(points(folder.path(), 1, 2).len(), 25, "the minutes go first");
 }
 
 #[test]
 fn steps_grow_with_the_range_and_its_age() {
     let tier = |ago: u64, hours: u64| {
-        Tier::fitting(
-            [START - ago * HOUR, START - (ago - hours) * HOUR],
-            START,
-            1_500,
-        )
-        .name
+        Tier::fitting([START - ago * HOUR, START - (ago - hours) * HOUR], START, 1_500).name
     };
     assert_eq!(
-        [
-            (24, 24),
-            (168, 168),
-            (720, 720),
-            (8_760, 8_760),
-            (100, 1),
-            (1_000, 1)
-        ]
-        .map(|(ago, hours)| tier(ago, hours)),
+        [(24, 24), (168, 168), (720, 720), (8_760, 8_760), (100, 1), (1_000, 1)]
+            .map(|(ago, hours)| tier(ago, hours)),
         ["1m", "15m", "1h", "12h", "15m", "1h"]
     );
 }
@@ -433,11 +339,7 @@ fn series_are_ranked_by_the_steps_of_all_tiers() {
     const KEYS: [u64; 6] = [1, 2, 3, 500, 501, 9_999];
     let [well, stray, slow, lossy, dead, unrecorded] = KEYS;
     let folder = tempfile::tempdir().unwrap();
-    let down = Summary {
-        observed: 1.0,
-        down: 1.0,
-        ..Summary::default()
-    };
+    let down = Summary { observed: 1.0, down: 1.0, ..Summary::default() };
     let summary = |key, minute| match key {
         _ if key == stray => steady(2, 0.0005),
         _ if key == slow && minute < 15 => steady(50, 0.0),
@@ -446,29 +348,18 @@ fn series_are_ranked_by_the_steps_of_all_tiers() {
         _ if key == dead && minute >= 30 => down,
         _ => steady(1, 0.0),
     };
-    record(
-        &mut Store::new(folder.path().into(), u64::MAX),
-        0..40,
-        |minute| (1..=501).map(|key| (key, summary(key, minute))).collect(),
-    );
+    record(&mut Store::new(folder.path().into(), u64::MAX), 0..40, |minute| {
+        (1..=501).map(|key| (key, summary(key, minute))).collect()
+    });
     let ranked = |order, minutes: u64| {
         let (times, mut damaged) = (START..START + 60 * minutes, DamagedFiles::new());
         rank(folder.path(), &KEYS, TIERS[1], times, order, &mut damaged).unwrap()
     };
     let keys = |order, minutes| -> Vec<_> {
-        ranked(order, minutes)
-            .iter()
-            .map(|&(at, _)| KEYS[at])
-            .collect()
+        ranked(order, minutes).iter().map(|&(at, _)| KEYS[at]).collect()
     };
-    assert_eq!(
-        keys(Order::Worst, 40),
-        [dead, lossy, slow, stray, well, unrecorded]
-    );
-    assert_eq!(
-        keys(Order::Worst, 30),
-        [lossy, slow, stray, well, dead, unrecorded]
-    );
+    assert_eq!(keys(Order::Worst, 40), [dead, lossy, slow, stray, well, unrecorded]);
+    assert_eq!(keys(Order::Worst, 30), [lossy, slow, stray, well, dead, unrecorded]);
     assert_eq!(keys(Order::Slowest, 40)[..3], [slow, lossy, stray]);
     let worst = ranked(Order::Worst, 40);
     assert!((worst[0].1.down() - 0.25).abs() < 1e-3, "{worst:?}");

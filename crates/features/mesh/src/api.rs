@@ -28,11 +28,7 @@ struct MeshQuery {
 }
 
 pub(super) fn router(board: Arc<MeshBoard>) -> Router<Arc<WebState>> {
-    searching(
-        Router::new()
-            .route("/api/v1/mesh", get(get_mesh))
-            .with_state(board),
-    )
+    searching(Router::new().route("/api/v1/mesh", get(get_mesh)).with_state(board))
 }
 
 /// Returns loss and delay between zones, and the pairs of hosts that fail.

@@ -41,8 +41,7 @@ impl Cell {
 
     /// Returns the links of each period of the window, the latest first.
     pub fn history(&self) -> [f32; WINDOW] {
-        self.history
-            .map(|links| f32::from_bits(u32::from(links) << 16))
+        self.history.map(|links| f32::from_bits(u32::from(links) << 16))
     }
 
     pub fn add(&mut self, delay: u32) {
@@ -159,10 +158,7 @@ impl Cells {
     /// Returns a cell, which is created if there is room.
     pub fn entry(&mut self, zones: &Zones, from: ZoneId, to: ZoneId) -> Option<&mut Cell> {
         let row = &mut self.rows[from as usize];
-        let at = row
-            .iter()
-            .position(|cell| cell.to == to)
-            .unwrap_or(row.len());
+        let at = row.iter().position(|cell| cell.to == to).unwrap_or(row.len());
         if at == row.len() && at < MAX_OF_LEAF {
             let baseline = self.baselines.get(&route_key(zones, from, to));
             row.reserve_exact(1);
@@ -191,14 +187,8 @@ impl Cells {
             });
             row.shrink_to_fit();
             for cell in row {
-                let baseline = self
-                    .baselines
-                    .entry(route_key(zones, from, cell.to))
-                    .or_default();
-                let mean = MeanDelay {
-                    logs: cell.log_delays.into(),
-                    weight: cell.delays.into(),
-                };
+                let baseline = self.baselines.entry(route_key(zones, from, cell.to)).or_default();
+                let mean = MeanDelay { logs: cell.log_delays.into(), weight: cell.delays.into() };
                 let delay = mean.get().unwrap_or_default();
                 baseline.now.add(delay, cell.delays as f32);
                 *cell = Cell {

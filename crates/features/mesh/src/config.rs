@@ -21,11 +21,7 @@ impl SectionSettings for MeshSection {
         let Some(mesh) = &self.0 else {
             return Ok(());
         };
-        match fleet
-            .iter()
-            .filter(|(_, target)| mesh.includes(fleet, target))
-            .count()
-        {
+        match fleet.iter().filter(|(_, target)| mesh.includes(fleet, target)).count() {
             0 => writeln!(
                 f,
                 "warning: the mesh has no hosts: it needs targets with probe: heartprobe that match mesh.hosts"
@@ -62,14 +58,8 @@ fn read(field: &Field<'_>, has_keys: bool) -> Option<MeshSettings> {
     }
     let default = MeshSettings::default();
     let settings = MeshSettings {
-        peers: keys
-            .peers
-            .number_in(MeshSettings::PEERS)
-            .unwrap_or(default.peers),
-        interval: keys
-            .interval
-            .duration(&INTERVALS)
-            .unwrap_or(default.interval),
+        peers: keys.peers.number_in(MeshSettings::PEERS).unwrap_or(default.peers),
+        interval: keys.interval.duration(&INTERVALS).unwrap_or(default.interval),
         selector: read_selector(&keys.hosts),
         loss_threshold: read_fraction(&keys.loss_threshold).unwrap_or(default.loss_threshold),
         port: keys.port.port().unwrap_or(default.port),
@@ -93,10 +83,7 @@ fn read_selector(field: &Field<'_>) -> Option<LabelMatchers> {
 /// Reads a percentage, which may have decimals.
 fn read_fraction(field: &Field<'_>) -> Option<f32> {
     let text = field.text()?;
-    match text
-        .strip_suffix('%')
-        .map(|number| number.trim_end().parse())
-    {
+    match text.strip_suffix('%').map(|number| number.trim_end().parse()) {
         Some(Ok(percent @ 0.1..=50.0_f32)) => Some(percent / 100.0),
         _ => field.refuse(format!(
             "invalid percentage {text:?}: expected 0.1% to 50%, with the percent sign"

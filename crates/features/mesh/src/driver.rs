@@ -84,11 +84,7 @@ impl MeshThread {
         let run = move |commands| driver.run(&commands, &own_waker);
         // Without a time limit, because the next thread may need the port.
         let worker = Worker::start("mesh", Duration::MAX, run);
-        Ok(Self {
-            settings,
-            waker,
-            worker: worker.context("starting the thread of the mesh")?,
-        })
+        Ok(Self { settings, waker, worker: worker.context("starting the thread of the mesh")? })
     }
 
     pub fn set_keys(&self, keys: [Key; 2]) {
@@ -114,11 +110,8 @@ impl Drop for MeshThread {
 
 /// Opens a socket for IPv4, and one for IPv6 if the machine has it.
 fn open(port: u16) -> io::Result<Vec<Socket>> {
-    let options = SocketOptions {
-        receive_buffer: BUFFER,
-        send_buffer: BUFFER,
-        ..SocketOptions::default()
-    };
+    let options =
+        SocketOptions { receive_buffer: BUFFER, send_buffer: BUFFER, ..SocketOptions::default() };
     let bind = |any: IpAddr| Socket::bind((any, port).into(), &options);
     let v4 = bind(Ipv4Addr::UNSPECIFIED.into())?;
     match bind(Ipv6Addr::UNSPECIFIED.into()) {
@@ -175,10 +168,7 @@ impl MeshDriver {
         let (overview, board) = (live.overview(), &live.incidents);
         let (settings, began) = (board.settings.load_full(), clock::monotonic());
         let is_arranged = Arc::ptr_eq(mesh.fleet(), &overview.fleet)
-            && self
-                .arranged_with
-                .as_ref()
-                .is_some_and(|known| Arc::ptr_eq(known, &settings));
+            && self.arranged_with.as_ref().is_some_and(|known| Arc::ptr_eq(known, &settings));
         if !is_arranged && began >= self.next_arrangement {
             mesh.set_fleet(overview.fleet.clone(), &settings);
             if let Some(selector) = &mesh.settings().selector
@@ -200,31 +190,19 @@ impl MeshDriver {
             .filter_map(|open| WatchedPath::of(&open.headline, open.measurement, time));
         let mut watched: Vec<_> = of_incidents.collect();
         // The scope that another monitor has named takes precedence, so that all name the same.
-        let unknown = board
-            .peers(now)
-            .into_iter()
-            .filter(|peer| incidents.find(&peer.id).is_none());
+        let unknown =
+            board.peers(now).into_iter().filter(|peer| incidents.find(&peer.id).is_none());
         watched.extend(unknown.filter_map(|peer| WatchedPath::of(&peer, None, time)));
-        let tick = Tick {
-            now,
-            time,
-            unwell: &unwell(&overview),
-            watched: &watched,
-        };
+        let tick = Tick { now, time, unwell: &unwell(&overview), watched: &watched };
         if mesh.tick(&tick) {
             self.sites = mesh.sites(MAX_SITES).map(Arc::new);
         }
         let fleet = mesh.fleet();
         let reaches = mesh.reaches().filter_map(|reach| {
             let [host, by] = [fleet.target(reach.host)?, fleet.target(reach.by)?];
-            Some((
-                fleet.key_of(host),
-                (reach.at, by.label().to_string().into()),
-            ))
+            Some((fleet.key_of(host), (reach.at, by.label().to_string().into())))
         });
-        live.observed
-            .sightings
-            .store(Some(Arc::new(reaches.collect())));
+        live.observed.sightings.store(Some(Arc::new(reaches.collect())));
         self.board.summary.store(Some(Arc::new(MeshSummary {
             findings: mesh.findings().into(),
             agents: mesh.agents(),
@@ -279,20 +257,10 @@ impl MeshDriver {
 /// Returns the hosts that are not simply `up`.
 fn unwell(overview: &Overview<'_>) -> Vec<(TargetIndex, Liveness)> {
     let not_up =
-        overview
-            .not_up()
-            .into_iter()
-            .filter_map(|host| match overview.verdict(host).state() {
-                State::Critical | State::Zombie => Some((host, Liveness::Doubtful)),
-                State::Dead | State::Unknown => Some((host, Liveness::Down)),
-                State::Up | State::Overloaded | State::Pending => None,
-            });
-    not_up
-        .chain(
-            overview
-                .maintenance
-                .keys()
-                .map(|&host| (host, Liveness::Maintenance)),
-        )
-        .collect()
+        overview.not_up().into_iter().filter_map(|host| match overview.verdict(host).state() {
+            State::Critical | State::Zombie => Some((host, Liveness::Doubtful)),
+            State::Dead | State::Unknown => Some((host, Liveness::Down)),
+            State::Up | State::Overloaded | State::Pending => None,
+        });
+    not_up.chain(overview.maintenance.keys().map(|&host| (host, Liveness::Maintenance))).collect()
 }

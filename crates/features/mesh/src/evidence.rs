@@ -80,9 +80,7 @@ impl Evidence {
         let classes = members.map(|(_, target)| fleet.class_of(target));
         let noticed =
             classes.map(|class| class.time_to_miss(u32::from(class.policy.critical_after).max(2)));
-        self.grace = self
-            .settings
-            .rounds(noticed.max().unwrap_or_default() + VERDICT_SLACK);
+        self.grace = self.settings.rounds(noticed.max().unwrap_or_default() + VERDICT_SLACK);
         numbers
     }
 
@@ -95,10 +93,7 @@ impl Evidence {
         let mut links = 0;
         for (at, report) in reports.iter().enumerate() {
             let is_repeated = reports[..at].iter().any(|other| other.peer == report.peer);
-            let Some(to) = self
-                .hosts
-                .find(report.peer)
-                .filter(|&to| to != from && !is_repeated)
+            let Some(to) = self.hosts.find(report.peer).filter(|&to| to != from && !is_repeated)
             else {
                 continue;
             };

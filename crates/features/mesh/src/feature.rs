@@ -73,14 +73,9 @@ impl Feature for MeshFeature {
     fn attach(&mut self, live: &Live, config: &FeatureConfig) -> Option<Arc<dyn Topic>> {
         let board = live.extensions.board::<MeshBoard>();
         // Otherwise the mesh would count as off until it starts, and its restored incidents would end.
-        board.summary.store(
-            config
-                .settings
-                .get::<MeshSection>()
-                .0
-                .as_ref()
-                .map(|_| Arc::default()),
-        );
+        board
+            .summary
+            .store(config.settings.get::<MeshSection>().0.as_ref().map(|_| Arc::default()));
         live.extensions.add(board);
         None
     }
@@ -88,10 +83,7 @@ impl Feature for MeshFeature {
     fn start(&mut self, monitor: &MonitorHandle, config: &FeatureConfig) -> anyhow::Result<Routes> {
         self.live = Some(monitor.live.clone());
         self.configure(config)?;
-        Ok(Routes {
-            router: api::router(monitor.live.extensions.board()),
-            views: vec![VIEW],
-        })
+        Ok(Routes { router: api::router(monitor.live.extensions.board()), views: vec![VIEW] })
     }
 
     fn reload(&mut self, config: &FeatureConfig) {

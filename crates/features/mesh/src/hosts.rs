@@ -100,12 +100,7 @@ pub(crate) fn hash_of(ip: IpAddr) -> u32 {
 
 impl Host {
     pub fn new(ip: IpAddr, zone: ZoneId) -> Self {
-        let mut host = Self {
-            hash: hash_of(ip),
-            zone,
-            is_ipv6: ip.is_ipv6(),
-            ..Self::default()
-        };
+        let mut host = Self { hash: hash_of(ip), zone, is_ipv6: ip.is_ipv6(), ..Self::default() };
         host.invite_soon();
         host
     }
@@ -189,11 +184,7 @@ impl Host {
 
     /// Returns how many peers it pings, and how many hosts ping it.
     pub fn links(&self, round: u32) -> [f32; 2] {
-        let outbound = if self.is_reporting(round) {
-            self.outbound
-        } else {
-            0
-        };
+        let outbound = if self.is_reporting(round) { self.outbound } else { 0 };
         [outbound.into(), self.inbound[0].max(self.inbound[1]).into()]
     }
 }
@@ -225,9 +216,7 @@ impl Hosts {
     pub fn prefetch(&self, hosts: impl Iterator<Item = HostId>) {
         let hosts = hosts.filter_map(|host| self.0.get(host as usize));
         // These fields can be in two cache lines.
-        black_box(hosts.fold(0, |all, host| {
-            all ^ host.hash ^ u32::from(host.slow_samples)
-        }));
+        black_box(hosts.fold(0, |all, host| all ^ host.hash ^ u32::from(host.slow_samples)));
     }
 
     /// Begins a period, and counts the hosts.

@@ -32,11 +32,7 @@ const CUT: Thresholds = Thresholds {
     failures: 4.0,
     noise: 0.000_5,
 };
-const SLOW: Thresholds = Thresholds {
-    rate: 0.5,
-    contending_rate: 0.5,
-    ..CUT
-};
+const SLOW: Thresholds = Thresholds { rate: 0.5, contending_rate: 0.5, ..CUT };
 
 /// A lossy path has lost at least so many pings,
 const MIN_LOST: f32 = 12.0;
@@ -71,11 +67,7 @@ impl WatchedPath {
     pub fn of(headline: &Headline, measurement: Option<Measurement>, time: u64) -> Option<Self> {
         Some(Self {
             kind: headline.kind,
-            scope: headline
-                .scope
-                .path()
-                .filter(|_| headline.ended.is_none())?
-                .clone(),
+            scope: headline.scope.path().filter(|_| headline.ended.is_none())?.clone(),
             usual_micros: match measurement {
                 Some(Measurement::Slow { usual_micros, .. }) => Some(usual_micros),
                 _ => None,
@@ -144,10 +136,7 @@ impl Judge {
     pub fn pins(&self, evidence: &Evidence) -> Vec<[ZoneId; 2]> {
         let watched = self.watched.iter().filter_map(|(_, suspect)| *suspect);
         // A cut is judged within a turn, and its first suspects are often wrong.
-        let lasting = self
-            .cases
-            .iter()
-            .filter(|case| case.kind != IncidentKind::Partition);
+        let lasting = self.cases.iter().filter(|case| case.kind != IncidentKind::Partition);
         let suspects = watched.chain(lasting.map(|case| case.suspect));
         let pairs = suspects.filter_map(|suspect| match suspect {
             Suspect::Pair(one, other) => Some([[one, other], [other, one]]),
@@ -191,18 +180,13 @@ impl Judge {
         let cuts: Vec<_> = self.suspects(IncidentKind::Partition).collect();
         self.healed.retain(|(_, until)| evidence.round <= *until);
         for (&ends, link) in &mut evidence.links.all {
-            if self
-                .healed
-                .iter()
-                .any(|(cut, _)| cut.covers(&evidence.zones, &evidence.hosts, ends))
+            if self.healed.iter().any(|(cut, _)| cut.covers(&evidence.zones, &evidence.hosts, ends))
             {
                 link.lost[1..].fill(0);
             }
             // Otherwise a cut would turn into loss when it ends.
             if link.is_cut(evidence.round)
-                && cuts
-                    .iter()
-                    .any(|cut| cut.covers(&evidence.zones, &evidence.hosts, ends))
+                && cuts.iter().any(|cut| cut.covers(&evidence.zones, &evidence.hosts, ends))
             {
                 link.lost[2..].fill(0);
             }
@@ -215,13 +199,9 @@ impl Judge {
         // A zone may be missing only because its list or its names have not been read yet.
         let is_complete = fleet.unread.is_empty() && evidence.round - started >= WARM_UP;
         let measured = self.watched.iter().filter(|(path, suspect)| {
-            suspect.map_or(is_complete, |suspect| {
-                self.is_measured(path, suspect, evidence)
-            })
+            suspect.map_or(is_complete, |suspect| self.is_measured(path, suspect, evidence))
         });
-        self.measured = measured
-            .map(|(path, _)| (path.kind, path.scope.clone()))
-            .collect();
+        self.measured = measured.map(|(path, _)| (path.kind, path.scope.clone())).collect();
     }
 
     /// Returns whether a link belongs to a path that is cut.
@@ -237,25 +217,17 @@ impl Judge {
 
     /// Replaces the cases of a kind.
     fn search(&mut self, kind: IncidentKind, evidence: &mut Evidence) {
-        let ripe = self
-            .cases
-            .iter()
-            .filter(|case| case.kind == kind && case.facts.is_some());
+        let ripe = self.cases.iter().filter(|case| case.kind == kind && case.facts.is_some());
         let ripe: Vec<_> = ripe.map(|case| case.suspect).collect();
         let watched = self.watched.iter().filter(|(path, _)| path.kind == kind);
-        let known: Vec<_> = watched
-            .filter_map(|(_, suspect)| *suspect)
-            .chain(ripe.iter().copied())
-            .collect();
+        let known: Vec<_> =
+            watched.filter_map(|(_, suspect)| *suspect).chain(ripe.iter().copied()).collect();
         let cuts = self.suspects(IncidentKind::Partition);
         let cuts: Vec<_> = cuts.filter(|_| kind != IncidentKind::Partition).collect();
         let (failures, thresholds) = failures(kind, evidence, &cuts);
         let findings = Search::run(evidence, &failures, thresholds, &cuts, &known);
 
-        let mut before: Vec<_> = self
-            .cases
-            .extract_if(.., |case| case.kind == kind)
-            .collect();
+        let mut before: Vec<_> = self.cases.extract_if(.., |case| case.kind == kind).collect();
         let mut adopted = Vec::new();
         for finding in &findings {
             let suspect = finding.suspect.canonical();
@@ -286,8 +258,7 @@ impl Judge {
             self.cases.push(case);
         }
         // A cut begins with many cases of loss, which must not take its place among the directed ones.
-        self.cases
-            .sort_by_key(|case| (case.kind != IncidentKind::Partition, case.facts.is_none()));
+        self.cases.sort_by_key(|case| (case.kind != IncidentKind::Partition, case.facts.is_none()));
         for host in adopted {
             evidence.hosts[host].has_usual_delay = false;
         }
@@ -297,13 +268,9 @@ impl Judge {
                 .iter()
                 .any(|case| case.kind == kind && case.suspect == *suspect && case.facts.is_some())
         };
-        let over: Vec<_> = ripe
-            .into_iter()
-            .filter(|suspect| !is_found(suspect))
-            .collect();
+        let over: Vec<_> = ripe.into_iter().filter(|suspect| !is_found(suspect)).collect();
         if kind == IncidentKind::Partition {
-            self.healed
-                .extend(over.iter().map(|&cut| (cut, evidence.round + 3 * PERIOD)));
+            self.healed.extend(over.iter().map(|&cut| (cut, evidence.round + 3 * PERIOD)));
         }
         if !over.is_empty() {
             self.forget(kind, &over, &findings, &failures, evidence);
@@ -319,16 +286,8 @@ impl Judge {
         failures: &[Failure],
         evidence: &mut Evidence,
     ) {
-        let Evidence {
-            zones,
-            hosts,
-            links,
-            ..
-        } = evidence;
-        let is_over = |ends| {
-            over.iter()
-                .any(|suspect| suspect.covers(zones, hosts, ends))
-        };
+        let Evidence { zones, hosts, links, .. } = evidence;
+        let is_over = |ends| over.iter().any(|suspect| suspect.covers(zones, hosts, ends));
         for finding in findings {
             let stale = finding
                 .failures
@@ -351,22 +310,12 @@ impl Judge {
 
     /// Returns whether a path would have been found if it were still broken.
     fn is_measured(&self, path: &WatchedPath, suspect: Suspect, evidence: &Evidence) -> bool {
-        let Evidence {
-            zones,
-            hosts,
-            cells,
-            round,
-            ..
-        } = evidence;
+        let Evidence { zones, hosts, cells, round, .. } = evidence;
         let has_left = |&host: &HostId| {
             hosts[host].liveness == Liveness::Maintenance
                 || hosts[host].participation == Participation::Refuser
         };
-        if suspect
-            .ends(zones)
-            .iter()
-            .any(|end| end.iter().all(has_left))
-        {
+        if suspect.ends(zones).iter().any(|end| end.iter().all(has_left)) {
             return true;
         }
         let (mut links, mut delay) = (0.0, MeanDelay::default());
@@ -381,13 +330,10 @@ impl Judge {
         if let Suspect::Host(host) = suspect {
             links = hosts[host].links(*round)[1];
         }
-        let is_still_slow = path
-            .usual_micros
-            .zip(delay.get())
-            .is_some_and(|(usual, delay)| {
-                cells::is_slow(delay, usual as f32, &evidence.slow)
-                    && path.age < ADOPTION * evidence.slow.after
-            });
+        let is_still_slow = path.usual_micros.zip(delay.get()).is_some_and(|(usual, delay)| {
+            cells::is_slow(delay, usual as f32, &evidence.slow)
+                && path.age < ADOPTION * evidence.slow.after
+        });
         // An incident that has opened since shows that the path was judged.
         let is_warm = round - self.last_blind > WARM_UP.min(evidence.settings.rounds(path.age));
         is_warm && links >= CUT.failures && !is_still_slow
@@ -395,14 +341,9 @@ impl Judge {
 
     /// Returns the broken paths. `time` is now, in ms since the Unix epoch.
     pub fn findings(&self, evidence: &Evidence, fleet: &Fleet, time: u64) -> MeshFindings {
-        let broken = self
-            .cases
-            .iter()
-            .filter_map(|case| describe::path(case, evidence, fleet, time));
-        MeshFindings {
-            broken: broken.collect(),
-            measured: self.measured.clone(),
-        }
+        let broken =
+            self.cases.iter().filter_map(|case| describe::path(case, evidence, fleet, time));
+        MeshFindings { broken: broken.collect(), measured: self.measured.clone() }
     }
 }
 
@@ -418,10 +359,8 @@ fn failures(
             IncidentKind::Slow => link.is_slow(evidence.round).into(),
             _ => link.is_cut(evidence.round).into(),
         } * evidence.links.weight();
-        let is_explained = || {
-            cuts.iter()
-                .any(|cut| cut.covers(&evidence.zones, &evidence.hosts, ends))
-        };
+        let is_explained =
+            || cuts.iter().any(|cut| cut.covers(&evidence.zones, &evidence.hosts, ends));
         (weight > 0.0 && !is_explained()).then_some(Failure { ends, weight })
     });
     let thresholds = match kind {
@@ -448,16 +387,10 @@ fn onset(
     match case.kind {
         IncidentKind::Loss => {
             let periods = describe::lossy_periods(links);
-            let least = if is_known {
-                LOSSY_PERIODS / 2
-            } else {
-                LOSSY_PERIODS
-            };
+            let least = if is_known { LOSSY_PERIODS / 2 } else { LOSSY_PERIODS };
             // A burst on one link counts once, or a few of them would be an incident.
-            let reports = links
-                .iter()
-                .flat_map(|(_, link)| &link.lost[1..])
-                .filter(|&&lost| lost > 0);
+            let reports =
+                links.iter().flat_map(|(_, link)| &link.lost[1..]).filter(|&&lost| lost > 0);
             let is_spread = is_known || reports.count() as f32 >= MIN_LOST;
             let lasts = is_spread && periods.len() >= least && periods.first()?.0 <= 2;
             lasts.then_some(evidence.round - periods.last()?.0 as u32 * PERIOD)
@@ -466,10 +399,7 @@ fn onset(
             .then_some(case.found),
         _ => {
             // Once the first agents report the fault a second time, all other agents have reported too, so the scope is complete.
-            let repeated = links
-                .iter()
-                .filter(|(_, link)| link.cut[1] > link.cut[0])
-                .count();
+            let repeated = links.iter().filter(|(_, link)| link.cut[1] > link.cut[0]).count();
             let mut times: Vec<_> = links.iter().map(|(_, link)| link.silent_since).collect();
             times.sort_unstable();
             let median = times.get(times.len() / 2).copied();

@@ -45,10 +45,7 @@ impl Link {
 
     /// Returns the lost pings of the last `periods` that have ended.
     pub fn lost_in(&self, periods: usize) -> f32 {
-        self.lost[1..=periods]
-            .iter()
-            .map(|&lost| f32::from(lost))
-            .sum()
+        self.lost[1..=periods].iter().map(|&lost| f32::from(lost)).sum()
     }
 }
 
@@ -76,11 +73,7 @@ impl Links {
             self.sampling += 1;
             self.all.retain(|&ends, _| is_sampled(ends, self.sampling));
         }
-        let link = Link {
-            first: round,
-            needs_life: round,
-            ..Link::default()
-        };
+        let link = Link { first: round, needs_life: round, ..Link::default() };
         is_sampled(ends, self.sampling).then(|| self.all.entry(ends).or_insert(link))
     }
 

@@ -109,10 +109,7 @@ struct Sum {
 
 /// Returns whether a cell still has most of its links. After peers rotate, the few remaining links would carry the losses of all.
 fn is_current(cell: &Cell) -> bool {
-    let most = cell.history()[..PERIODS]
-        .iter()
-        .copied()
-        .fold(1.0, f32::max);
+    let most = cell.history()[..PERIODS].iter().copied().fold(1.0, f32::max);
     2.0 * cell.links() >= most
 }
 
@@ -153,10 +150,7 @@ impl Mesh {
         let [row_of, column_of] = [&rows, &columns].map(|parts| {
             let mut places = vec![None; zones.len()];
             for (place, &part) in (0..).zip(parts) {
-                zones[part]
-                    .leaves
-                    .clone()
-                    .for_each(|leaf| places[leaf as usize] = Some(place));
+                zones[part].leaves.clone().for_each(|leaf| places[leaf as usize] = Some(place));
             }
             places
         });
@@ -196,16 +190,10 @@ impl Mesh {
         }
         zones.find(&labels).ok_or_else(|| UnknownZone {
             zone: text.to_owned(),
-            advice: match zones[ROOT]
-                .leaves
-                .clone()
-                .next()
-                .filter(|&leaf| leaf != ROOT)
-            {
-                Some(leaf) => format!(
-                    "write labels of topology, such as {}",
-                    self.describe(leaf).zone
-                ),
+            advice: match zones[ROOT].leaves.clone().next().filter(|&leaf| leaf != ROOT) {
+                Some(leaf) => {
+                    format!("write labels of topology, such as {}", self.describe(leaf).zone)
+                }
                 None => {
                     "zones need topology in the configuration, and hosts with its labels".to_owned()
                 }
@@ -217,11 +205,7 @@ impl Mesh {
         let zones = &self.evidence.zones;
         let labels = zones.labels(zone);
         MatrixZone {
-            zone: if labels.is_empty() {
-                String::new()
-            } else {
-                MeshScope::zone_text(&labels)
-            },
+            zone: if labels.is_empty() { String::new() } else { MeshScope::zone_text(&labels) },
             name: match &*zones[zone].value {
                 "" if zone == ROOT => "all".to_owned(),
                 "" => "unlabelled".to_owned(),
@@ -239,26 +223,16 @@ impl Mesh {
     /// Returns the fraction of pings that a link loses; `None` if its cell is not measured any more.
     fn loss_of(&self, ends: [HostId; 2], link: &Link) -> Option<f32> {
         let Evidence { hosts, cells, .. } = &self.evidence;
-        let cell = cells
-            .get(hosts[ends[0]].zone, hosts[ends[1]].zone)
-            .filter(|cell| is_current(cell))?;
+        let cell =
+            cells.get(hosts[ends[0]].zone, hosts[ends[1]].zone).filter(|cell| is_current(cell))?;
         let oldest = cell.history().iter().rposition(|&links| links > 0.0);
         let pings = (oldest.unwrap_or(0) + 1).min(PERIODS) as f32 * PERIOD as f32;
-        Some(if self.is_cut(ends, link) {
-            1.0
-        } else {
-            (link.lost_in(PERIODS) / pings).min(1.0)
-        })
+        Some(if self.is_cut(ends, link) { 1.0 } else { (link.lost_in(PERIODS) / pings).min(1.0) })
     }
 
     /// Sums the cells by the row and column that `place` gives their leaves.
     fn cells(&self, place: impl Fn([ZoneId; 2]) -> Option<[u32; 2]>) -> Vec<MatrixCell> {
-        let Evidence {
-            hosts,
-            cells,
-            links,
-            ..
-        } = &self.evidence;
+        let Evidence { hosts, cells, links, .. } = &self.evidence;
         let mut sums: BTreeMap<[u32; 2], Sum> = BTreeMap::new();
         for (from, cell) in cells.iter().filter(|(_, cell)| is_current(cell)) {
             if let Some(place) = place([from, cell.to]) {
@@ -330,18 +304,7 @@ impl Mesh {
 
 /// Returns a key by which `r2` comes before `r10`.
 fn natural_order(name: &str) -> Vec<(usize, Vec<u8>)> {
-    let runs = name
-        .as_bytes()
-        .chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
-    runs.map(|run| {
-        (
-            if run[0].is_ascii_digit() {
-                run.len()
-            } else {
-                usize::MAX
-            },
-            run.to_vec(),
-        )
-    })
-    .collect()
+    let runs = name.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
+    runs.map(|run| (if run[0].is_ascii_digit() { run.len() } else { usize::MAX }, run.to_vec()))
+        .collect()
 }

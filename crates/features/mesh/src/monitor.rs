@@ -239,14 +239,8 @@ impl Mesh {
     /// Returns a number that changes with the turn and the pins of a host.
     fn stamp(&self, host: HostId) -> u32 {
         let (zones, leaf) = (&self.evidence.zones, self.evidence.hosts[host].zone);
-        let pins = self
-            .pins
-            .iter()
-            .filter(|[from, _]| zones.contains(*from, leaf));
-        pins.fold(
-            self.turn(leaf),
-            |stamp, [_, to]| mix(stamp ^ zones[*to].key),
-        ) as u32
+        let pins = self.pins.iter().filter(|[from, _]| zones.contains(*from, leaf));
+        pins.fold(self.turn(leaf), |stamp, [_, to]| mix(stamp ^ zones[*to].key)) as u32
     }
 
     fn header(&self, host: HostId) -> Header {
@@ -261,12 +255,7 @@ impl Mesh {
 
     /// Returns the peers that a host would get now.
     pub(crate) fn peers_of(&self, host: HostId) -> Vec<HostId> {
-        let Evidence {
-            zones,
-            hosts,
-            settings,
-            ..
-        } = &self.evidence;
+        let Evidence { zones, hosts, settings, .. } = &self.evidence;
         PeerChoice::choose(
             (zones, hosts),
             host,
@@ -277,19 +266,11 @@ impl Mesh {
     }
 
     fn assignment(&self, host: HostId, report: &Header) -> Vec<u8> {
-        let Evidence {
-            zones,
-            hosts,
-            settings,
-            ..
-        } = &self.evidence;
+        let Evidence { zones, hosts, settings, .. } = &self.evidence;
         let peers = self.peers_of(host);
         // Otherwise each address waits for the cache miss before it.
         black_box(
-            peers
-                .iter()
-                .filter(|&&peer| self.fleet.target(TargetIndex(peer)).is_some())
-                .count(),
+            peers.iter().filter(|&&peer| self.fleet.target(TargetIndex(peer)).is_some()).count(),
         );
         let assignment = Assignment {
             interval: settings.interval.as_millis() as u32,
@@ -299,36 +280,26 @@ impl Mesh {
                 .filter_map(|peer| Some((hosts.number(peer), self.address_of(peer)?)))
                 .collect(),
         };
-        let header = Header {
-            cookie: report.cookie,
-            time: report.time,
-            ..self.header(host)
-        };
+        let header = Header { cookie: report.cookie, time: report.time, ..self.header(host) };
         wire::encode(&header, &Body::Assignment(assignment), &self.keys[0])
     }
 
     /// Loads the state that a batch of datagrams will need into the CPU's cache. A report names eleven hosts anywhere in the fleet,
     /// and [`Mesh::receive`] alone would wait for each cache miss in turn.
     pub fn prefetch<'a>(&self, batch: impl Iterator<Item = &'a [u8]>) {
-        let Evidence {
-            zones,
-            hosts,
-            cells,
-            ..
-        } = &self.evidence;
+        let Evidence { zones, hosts, cells, .. } = &self.evidence;
         let (mut named, mut senders) = (Vec::with_capacity(1_024), Vec::with_capacity(64));
         for bytes in batch {
             senders.extend(wire::hosts_of_report(bytes).next());
             named.extend(wire::hosts_of_report(bytes));
         }
         hosts.prefetch(named.iter().map(|number| number >> 8));
-        let senders = senders
-            .iter()
-            .filter_map(|&number| Some(&hosts[hosts.find(number)?]));
+        let senders = senders.iter().filter_map(|&number| Some(&hosts[hosts.find(number)?]));
         let leaves: Vec<_> = senders.clone().map(|sender| sender.zone).collect();
-        black_box(senders.fold(0, |all, sender| {
-            all ^ zones[sender.zone].key ^ u64::from(sender.reported)
-        }));
+        black_box(
+            senders
+                .fold(0, |all, sender| all ^ zones[sender.zone].key ^ u64::from(sender.reported)),
+        );
         cells.prefetch(&leaves);
     }
 
@@ -373,13 +344,9 @@ impl Mesh {
         (host.participation, host.reported) = (Participation::Reporter, round);
         if !is_hello {
             self.evidence.add(id, &report.peers, round);
-            self.judge
-                .add_arrivals(&self.evidence, id, &report.arrivals);
+            self.judge.add_arrivals(&self.evidence, id, &report.arrivals);
         }
         let is_due = is_hello || report.has(Report::RENEW) || header.turn != self.stamp(id);
-        (
-            Received::Accepted,
-            is_due.then(|| self.assignment(id, &header)),
-        )
+        (Received::Accepted, is_due.then(|| self.assignment(id, &header)))
     }
 }

@@ -72,10 +72,7 @@ impl<'a> PeerChoice<'a> {
         }
         choice.resolve();
         // Successors on the ring, so that every host is pinged.
-        for next in zones
-            .ring_after(leaf, hosts[host].hash)
-            .take(8 * count as usize)
-        {
+        for next in zones.ring_after(leaf, hosts[host].hash).take(8 * count as usize) {
             if choice.peers.len() >= count as usize {
                 break;
             }
@@ -95,11 +92,7 @@ impl<'a> PeerChoice<'a> {
     fn add_level(&mut self, zone: ZoneId, slots: u64, turn: u64) {
         let (zones, own) = (self.zones, &self.hosts[self.host]);
         let parent = &zones[zones[zone].parent];
-        let halves = if zones.members(own.zone).len() < SPLIT {
-            1
-        } else {
-            2
-        };
+        let halves = if zones.members(own.zone).len() < SPLIT { 1 } else { 2 };
         let siblings = parent.children.len() as u64 - 1;
         let partners = (parent.leaves.len() - zones[zone].leaves.len()) as u64;
         let turn = if partners <= slots * halves { 0 } else { turn };
@@ -146,8 +139,7 @@ impl<'a> PeerChoice<'a> {
             Some((draw.leaf, seed, zones.best(draw.leaf, seed, |_| true)?))
         });
         let favourites: Vec<_> = favourites.collect();
-        self.hosts
-            .prefetch(favourites.iter().map(|&(.., host)| host));
+        self.hosts.prefetch(favourites.iter().map(|&(.., host)| host));
         for (leaf, seed, favourite) in favourites {
             let peer = Some(favourite).filter(|&other| self.is_eligible(other));
             let peer = peer.or_else(|| zones.best(leaf, seed, |other| self.is_eligible(other)));

@@ -78,20 +78,14 @@ pub(crate) struct Culprit {
 
 /// Returns the log-likelihood ratio of `failed` in `trials` against a `usual` rate.
 fn gain(failed: f32, trials: f32, usual: f32) -> f64 {
-    let (failed, trials, usual) = (
-        f64::from(failed),
-        f64::from(trials.max(failed)),
-        f64::from(usual),
-    );
+    let (failed, trials, usual) =
+        (f64::from(failed), f64::from(trials.max(failed)), f64::from(usual));
     if failed <= trials * usual {
         return 0.0;
     }
     let rate = failed / trials;
-    let passed = if rate < 1.0 {
-        (trials - failed) * ((1.0 - rate) / (1.0 - usual)).ln()
-    } else {
-        0.0
-    };
+    let passed =
+        if rate < 1.0 { (trials - failed) * ((1.0 - rate) / (1.0 - usual)).ln() } else { 0.0 };
     failed * (rate / usual).ln() + passed
 }
 
@@ -108,9 +102,7 @@ impl Culprit {
     /// Returns the rate of the worse side. A side with few links has none: all of them may fail for another cause.
     fn rate(&self) -> f32 {
         let all = self.trials[0] + self.trials[1];
-        let sides = [0, 1]
-            .into_iter()
-            .filter(|&side| 8.0 * self.trials[side] >= all && all > 0.0);
+        let sides = [0, 1].into_iter().filter(|&side| 8.0 * self.trials[side] >= all && all > 0.0);
         sides.map(|side| self.rates()[side]).fold(0.0, f32::max)
     }
 
@@ -125,9 +117,7 @@ impl Culprit {
     }
 
     fn gain(&self, usual: f32) -> f64 {
-        (0..2)
-            .map(|side| gain(self.failed[side], self.trials[side], usual))
-            .sum()
+        (0..2).map(|side| gain(self.failed[side], self.trials[side], usual)).sum()
     }
 
     const fn leniency(&self) -> f32 {
@@ -235,11 +225,7 @@ impl<'a> Search<'a> {
         for candidate in &mut candidates {
             if let Suspect::Host(host) = candidate.suspect {
                 let links = self.evidence.hosts[host].links(self.evidence.round);
-                let each = if self.thresholds.counts_pings {
-                    WINDOW as u32 * PERIOD
-                } else {
-                    1
-                };
+                let each = if self.thresholds.counts_pings { WINDOW as u32 * PERIOD } else { 1 };
                 candidate.trials = links.map(|links| links * each as f32);
             }
         }
@@ -285,9 +271,7 @@ impl<'a> Search<'a> {
     /// Returns the best candidate, and whether it is confirmed. An unconfirmed one is a host whose reports nobody else supports.
     fn best(&mut self) -> Option<(usize, bool)> {
         for candidate in &mut self.candidates {
-            candidate
-                .failures
-                .retain(|&(number, _)| self.is_open[number as usize]);
+            candidate.failures.retain(|&(number, _)| self.is_open[number as usize]);
             (candidate.failed, candidate.squares) = ([0.0; 2], [0.0; 2]);
             for &(number, side) in &candidate.failures {
                 let weight = self.failures[number as usize].weight;
@@ -295,20 +279,14 @@ impl<'a> Search<'a> {
                 candidate.squares[side as usize] += weight * weight;
             }
         }
-        let open = self
-            .failures
-            .iter()
-            .zip(&self.is_open)
-            .filter(|(_, is_open)| **is_open);
+        let open = self.failures.iter().zip(&self.is_open).filter(|(_, is_open)| **is_open);
         let failed: f32 = open.map(|(failure, _)| failure.weight).sum();
         let mut guilty: Vec<_> = (0..self.candidates.len())
             .filter(|&at| self.is_guilty(&self.candidates[at], failed))
             .collect();
         loop {
             let candidates = || guilty.iter().map(|&at| (at, &self.candidates[at]));
-            let worst = candidates()
-                .map(|(_, one)| one.lower_bound())
-                .fold(0.0, f32::max);
+            let worst = candidates().map(|(_, one)| one.lower_bound()).fold(0.0, f32::max);
             let comparable =
                 candidates().filter(|(_, one)| one.rate() >= worst * COMPARABLE * one.leniency());
             let gain = |one: &Culprit| one.gain(self.thresholds.noise);
@@ -322,11 +300,7 @@ impl<'a> Search<'a> {
                     likeliest.rate() > NARROWER * one.rate() && gain(likeliest) > gain(one);
                 // Rounded, so that equal sets of links tie.
                 let gain = (gain(one) * 16.0).round() as i64;
-                (
-                    one.is_known && !is_outdone,
-                    gain,
-                    std::cmp::Reverse(one.suspect),
-                )
+                (one.is_known && !is_outdone, gain, std::cmp::Reverse(one.suspect))
             })?;
             let is_confirmed = self.is_confirmed(best);
             if is_confirmed
@@ -340,13 +314,7 @@ impl<'a> Search<'a> {
 
     /// Returns whether a candidate exceeds the thresholds. `failed` is the weight of all unexplained failures.
     fn is_guilty(&self, candidate: &Culprit, failed: f32) -> bool {
-        let Thresholds {
-            rate,
-            contending_rate,
-            failures,
-            noise,
-            ..
-        } = self.thresholds;
+        let Thresholds { rate, contending_rate, failures, noise, .. } = self.thresholds;
         let leniency = candidate.leniency();
         if candidate.total() < failures * leniency || candidate.rate() < contending_rate * leniency
         {
@@ -377,9 +345,7 @@ impl<'a> Search<'a> {
                     *weights.entry(host).or_default() += failure.weight;
                 }
             }
-            let worst = weights
-                .into_iter()
-                .max_by(|a, b| a.1.total_cmp(&b.1).then(a.0.cmp(&b.0)));
+            let worst = weights.into_iter().max_by(|a, b| a.1.total_cmp(&b.1).then(a.0.cmp(&b.0)));
             rest.retain(|failure| worst.is_none_or(|(host, _)| !failure.ends.contains(&host)));
         }
         let remains: f32 = rest.iter().map(|failure| failure.weight).sum();

@@ -28,30 +28,16 @@ pub(super) fn write(text: &mut Text<'_>, board: &MeshBoard) -> io::Result<()> {
         text.end()?;
     }
     let name = "heartprobe_mesh_reports_total";
-    text.family(
-        name,
-        "counter",
-        "Reports of agents, by what became of them.",
-    );
+    text.family(name, "counter", "Reports of agents, by what became of them.");
     for (fate, count) in Received::ALL.iter().zip(&board.reports) {
         text.series(name, [("fate", fate.name())]);
         text.number(count.load(Relaxed));
         text.end()?;
     }
     let help = "Fraction of the pings from one site to another that are lost.";
-    write_sites(
-        text,
-        &summary,
-        ["heartprobe_mesh_loss_ratio", help],
-        |cell| Some(cell.loss),
-    )?;
+    write_sites(text, &summary, ["heartprobe_mesh_loss_ratio", help], |cell| Some(cell.loss))?;
     let help = "Round-trip time from one site to another.";
-    write_sites(
-        text,
-        &summary,
-        ["heartprobe_mesh_rtt_seconds", help],
-        |cell| cell.delay_seconds,
-    )?;
+    write_sites(text, &summary, ["heartprobe_mesh_rtt_seconds", help], |cell| cell.delay_seconds)?;
     write_paths(text, &summary)
 }
 
@@ -65,15 +51,8 @@ fn write_sites(
     let Some(sites) = &summary.sites else {
         return Ok(());
     };
-    for (cell, value) in sites
-        .cells
-        .iter()
-        .filter_map(|cell| Some((cell, value(cell)?)))
-    {
-        let [from, to] = [
-            &sites.rows[cell.row as usize],
-            &sites.columns[cell.column as usize],
-        ];
+    for (cell, value) in sites.cells.iter().filter_map(|cell| Some((cell, value(cell)?))) {
+        let [from, to] = [&sites.rows[cell.row as usize], &sites.columns[cell.column as usize]];
         // A site can be called as the hosts without one are shown.
         let [from, to] =
             [from, to].map(|site| site.zone.split_once('=').map_or("", |(_, value)| value));
@@ -91,11 +70,8 @@ fn write_paths(text: &mut Text<'_>, summary: &MeshSummary) -> io::Result<()> {
         "gauge",
         "Fraction of lost pings between zones, while that path is cut or lossy.",
     );
-    let of_zones = summary
-        .findings
-        .broken
-        .iter()
-        .filter(|path| !matches!(path.scope, MeshScope::Host(_)));
+    let of_zones =
+        summary.findings.broken.iter().filter(|path| !matches!(path.scope, MeshScope::Host(_)));
     let losses = of_zones.filter_map(|path| match (path.kind, path.measurement) {
         (IncidentKind::Partition, _) => Some((path.scope.to_string(), 1_000)),
         (_, Some(Measurement::Loss { permille, .. })) => Some((path.scope.to_string(), permille)),

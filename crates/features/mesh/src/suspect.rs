@@ -39,10 +39,7 @@ impl Suspect {
         for one in below(from) {
             each(Self::Uplink(one), 0);
             for other in below(to) {
-                each(
-                    Self::Pair(one.min(other), one.max(other)),
-                    usize::from(one > other),
-                );
+                each(Self::Pair(one.min(other), one.max(other)), usize::from(one > other));
             }
         }
         for other in below(to) {
@@ -70,9 +67,7 @@ impl Suspect {
     pub fn covers(self, zones: &Zones, hosts: &Hosts, ends: [HostId; 2]) -> bool {
         match self {
             Self::Host(host) => ends.contains(&host),
-            _ => self
-                .side(zones, ends.map(|host| hosts[host].zone))
-                .is_some(),
+            _ => self.side(zones, ends.map(|host| hosts[host].zone)).is_some(),
         }
     }
 
@@ -97,11 +92,7 @@ impl Suspect {
     pub fn ends<'a>(&'a self, zones: &'a Zones) -> Vec<&'a [HostId]> {
         match self {
             Self::Host(host) => vec![std::slice::from_ref(host)],
-            _ => self
-                .zones()
-                .into_iter()
-                .map(|zone| zones.members(zone))
-                .collect(),
+            _ => self.zones().into_iter().map(|zone| zones.members(zone)).collect(),
         }
     }
 
@@ -152,11 +143,9 @@ impl Suspect {
     pub fn renumbered(self, numbers: &[Option<ZoneId>], hosts: &Hosts) -> Option<Self> {
         let new = |zone: ZoneId| numbers[zone as usize];
         Some(match self {
-            Self::Host(host) => hosts
-                .0
-                .get(host as usize)
-                .filter(|host| host.hash != 0)
-                .map(|_| self)?,
+            Self::Host(host) => {
+                hosts.0.get(host as usize).filter(|host| host.hash != 0).map(|_| self)?
+            }
             Self::Pair(one, other) => Self::Pair(new(one)?, new(other)?),
             Self::Uplink(zone) => Self::Uplink(new(zone)?),
             Self::Fabric(zone) => Self::Fabric(new(zone)?),
@@ -171,9 +160,7 @@ pub(crate) fn merge_cells(
     suspects: impl Iterator<Item = Suspect>,
     cells: impl Iterator<Item = ([ZoneId; 2], f32)>,
 ) -> Vec<([ZoneId; 2], f32)> {
-    let mut classes: Vec<_> = (0..zones.len() as ZoneId)
-        .map(|zone| zones[zone].parent)
-        .collect();
+    let mut classes: Vec<_> = (0..zones.len() as ZoneId).map(|zone| zones[zone].parent).collect();
     for zone in suspects.flat_map(Suspect::zones) {
         classes[zone as usize] = zone;
     }

@@ -26,11 +26,7 @@ struct Shape {
 
 impl Shape {
     const fn new(sites: u32, racks_of_site: u32, hosts_of_rack: u32) -> Self {
-        Self {
-            sites,
-            racks_of_site,
-            hosts_of_rack,
-        }
+        Self { sites, racks_of_site, hosts_of_rack }
     }
 
     const fn racks(self) -> u32 {
@@ -62,22 +58,13 @@ fn fleet(places: impl Iterator<Item = [u32; 2]>) -> Arc<Fleet> {
         Some(Target {
             name: Name::Given(format!("h{host}").into()),
             address: Some((Ipv4Addr::from_bits(FIRST_ADDRESS + host), 4862).into()),
-            labels: sets.number(
-                &labels
-                    .map(|(name, value)| (name.into(), value.into()))
-                    .into(),
-            ),
+            labels: sets.number(&labels.map(|(name, value)| (name.into(), value.into())).into()),
             ..Target::default()
         })
     });
     Arc::new(Fleet {
         version: 1,
-        groups: vec![Group {
-            name: "all".into(),
-            labels: [].into(),
-            gone: false,
-            min_up: None,
-        }],
+        groups: vec![Group { name: "all".into(), labels: [].into(), gone: false, min_up: None }],
         classes: vec![Class::default()],
         targets: targets.collect(),
         labels: sets.into_sets(),

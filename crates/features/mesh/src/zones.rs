@@ -52,13 +52,10 @@ fn members(fleet: &Fleet, settings: &MeshSettings) -> Vec<(IpAddr, TargetIndex)>
     if let Some(selector) = &settings.selector {
         selector.restart();
     }
-    let members = fleet
-        .iter()
-        .take(Hosts::MOST)
-        .filter_map(|(index, target)| {
-            let takes_part = settings.includes(fleet, target);
-            Some((target.address.filter(|_| takes_part)?.ip(), index))
-        });
+    let members = fleet.iter().take(Hosts::MOST).filter_map(|(index, target)| {
+        let takes_part = settings.includes(fleet, target);
+        Some((target.address.filter(|_| takes_part)?.ip(), index))
+    });
     let mut members: Vec<_> = members.collect();
     let key = |index| fleet.target(index).map(|target| fleet.key_of(target));
     members.sort_unstable_by(|a, b| a.0.cmp(&b.0).then_with(|| key(a.1).cmp(&key(b.1))));
@@ -75,9 +72,8 @@ impl Zones {
         hosts: &mut Hosts,
     ) -> Self {
         let path_of = |target: &Target| -> ZonePath {
-            let values = topology
-                .iter()
-                .map(|level| fleet.label_of(target, level).unwrap_or_default());
+            let values =
+                topology.iter().map(|level| fleet.label_of(target, level).unwrap_or_default());
             let steps = values.scan(0, |key, value| {
                 *key = mix(*key ^ identity(value));
                 Some((*key, value.into()))
@@ -91,12 +87,10 @@ impl Zones {
             let Some(target) = fleet.target(index) else {
                 continue;
             };
-            let path = *of_labels
-                .entry((target.class, target.labels))
-                .or_insert_with(|| {
-                    let next = paths.len() as u32;
-                    *paths.entry(path_of(target)).or_insert(next)
-                });
+            let path = *of_labels.entry((target.class, target.labels)).or_insert_with(|| {
+                let next = paths.len() as u32;
+                *paths.entry(path_of(target)).or_insert(next)
+            });
             placed.push((path, hash_of(ip), index.0));
         }
         drop(of_labels);
@@ -162,9 +156,7 @@ impl Zones {
         self.ring = placed.iter().map(|&(.., host)| host).collect();
         self.hashes = placed.iter().map(|&(_, hash, _)| hash).collect();
         for (at, &(leaf, hash, host)) in (0..).zip(placed) {
-            let address = fleet
-                .target(TargetIndex(host))
-                .and_then(|target| target.address);
+            let address = fleet.target(TargetIndex(host)).and_then(|target| target.address);
             if let Some(address) = address.filter(|_| hosts[host].hash != hash) {
                 hosts[host] = Host::new(address.ip(), leaf);
             }
@@ -175,12 +167,7 @@ impl Zones {
                 zone = self[zone].parent;
             }
         }
-        for (host, _) in hosts
-            .0
-            .iter_mut()
-            .zip(is_member)
-            .filter(|(_, stays)| !stays)
-        {
+        for (host, _) in hosts.0.iter_mut().zip(is_member).filter(|(_, stays)| !stays) {
             *host = Host::default();
         }
     }
@@ -191,9 +178,7 @@ impl Zones {
 
     /// Returns a zone and all above it, the root last.
     pub fn upwards(&self, zone: ZoneId) -> impl Iterator<Item = ZoneId> + Clone {
-        iter::successors(Some(zone), |&zone| {
-            (zone != ROOT).then(|| self[zone].parent)
-        })
+        iter::successors(Some(zone), |&zone| (zone != ROOT).then(|| self[zone].parent))
     }
 
     pub fn contains(&self, zone: ZoneId, leaf: ZoneId) -> bool {
@@ -211,9 +196,7 @@ impl Zones {
     /// Returns the zone of a leaf at a depth.
     pub fn above(&self, leaf: ZoneId, depth: usize) -> ZoneId {
         let mut upwards = self.upwards(leaf);
-        upwards
-            .find(|&zone| self[zone].depth <= depth)
-            .unwrap_or(ROOT)
+        upwards.find(|&zone| self[zone].depth <= depth).unwrap_or(ROOT)
     }
 
     /// Returns the hosts of a zone; those of a leaf are ordered by their hashes.
@@ -276,12 +259,8 @@ impl Zones {
     /// Returns the labels of a zone, from coarse to fine.
     pub fn labels(&self, zone: ZoneId) -> Vec<(String, String)> {
         let zones = self.upwards(zone).filter(|&zone| zone != ROOT);
-        let label = |zone| {
-            (
-                self.topology[self[zone].depth - 1].clone(),
-                self[zone].value.to_string(),
-            )
-        };
+        let label =
+            |zone| (self.topology[self[zone].depth - 1].clone(), self[zone].value.to_string());
         let mut labels: Vec<_> = zones.map(label).collect();
         labels.reverse();
         labels
@@ -318,16 +297,10 @@ impl Zones {
 
     /// Returns for each zone its number in the `next` tree, if it is still there.
     pub fn renumbering(&self, next: &Self) -> Vec<Option<ZoneId>> {
-        let numbers: HashMap<_, _> = next
-            .all
-            .iter()
-            .map(|zone| (zone.depth, zone.key))
-            .zip(0..)
-            .collect();
+        let numbers: HashMap<_, _> =
+            next.all.iter().map(|zone| (zone.depth, zone.key)).zip(0..).collect();
         let zones = self.all.iter();
-        zones
-            .map(|zone| numbers.get(&(zone.depth, zone.key)).copied())
-            .collect()
+        zones.map(|zone| numbers.get(&(zone.depth, zone.key)).copied()).collect()
     }
 }
 

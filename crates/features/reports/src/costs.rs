@@ -16,11 +16,7 @@ use super::types::IncidentCost;
 const COSTLIEST: usize = 10;
 
 pub(super) fn period(incident: &Incident) -> Range<u64> {
-    incident.headline.since
-        ..incident
-            .until()
-            .or(incident.headline.ended)
-            .unwrap_or(u64::MAX)
+    incident.headline.since..incident.until().or(incident.headline.ended).unwrap_or(u64::MAX)
 }
 
 /// Returns whether an incident is of a kind that is downtime, and overlaps a window.
@@ -62,10 +58,7 @@ pub(super) fn costliest(ranked: &[(f64, &Incident)]) -> Vec<IncidentCost> {
     ranked
         .iter()
         .take(COSTLIEST)
-        .map(|&(host_seconds, incident)| IncidentCost {
-            host_seconds,
-            incident: incident.into(),
-        })
+        .map(|&(host_seconds, incident)| IncidentCost { host_seconds, incident: incident.into() })
         .collect()
 }
 
@@ -79,11 +72,7 @@ pub(super) fn count_by<'a>(
     let mut add = |value: &'a str| *counts.entry(value).or_default() += 1;
     for &(_, incident) in ranked {
         if label == "group" {
-            incident
-                .groups
-                .iter()
-                .map(String::as_str)
-                .for_each(&mut add);
+            incident.groups.iter().map(String::as_str).for_each(&mut add);
         } else if incident.values.contains(label, "") {
             // An incident with too many values to list matches any, even the empty one.
             is_certain = false;
@@ -92,10 +81,5 @@ pub(super) fn count_by<'a>(
             values.map(|(_, value)| value).for_each(&mut add);
         }
     }
-    move |value: &str| {
-        counts
-            .get(value)
-            .filter(|_| is_certain)
-            .map_or(0, |count| *count)
-    }
+    move |value: &str| counts.get(value).filter(|_| is_certain).map_or(0, |count| *count)
 }

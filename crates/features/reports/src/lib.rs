@@ -63,10 +63,7 @@ impl Feature for Reports {
         _config: &FeatureConfig,
     ) -> anyhow::Result<Routes> {
         let router = reading(Router::new().route("/api/v1/report", get(get_report)));
-        Ok(Routes {
-            router,
-            views: vec![VIEW],
-        })
+        Ok(Routes { router, views: vec![VIEW] })
     }
 }
 
@@ -79,12 +76,8 @@ async fn get_report(
 ) -> Result<Response, Problem> {
     let now = clock::unix_millis();
     let period = query.period(now).map_err(Problem::bad_request)?;
-    let (time, format, limit, group) = (
-        period.time.clone(),
-        query.format,
-        query.row_limit(),
-        query.group.clone(),
-    );
+    let (time, format, limit, group) =
+        (period.time.clone(), query.format, query.row_limit(), query.group.clone());
     let (label, by) = (query.label.clone(), query.by.clone());
     let (window, live) = (time.clone(), shared.web.exporter.live.clone());
     let found = incidents::find(&shared, Some(time.start), usize::MAX, move |incident| {
@@ -92,10 +85,7 @@ async fn get_report(
     })
     .await?;
     let is_of_other_service = |incident: &Incident| {
-        let names = query
-            .service
-            .as_ref()
-            .zip(incident.headline.service.as_ref());
+        let names = query.service.as_ref().zip(incident.headline.service.as_ref());
         names.is_some_and(|(wanted, dead)| wanted != dead)
     };
     let (outages, degradations): (Vec<_>, Vec<_>) = found
@@ -106,27 +96,13 @@ async fn get_report(
     let monitor = cluster.map(|cluster| cluster.report().monitor);
     let make = move |folder: &Path| {
         sums::make(folder, &live, &query, &period, &outages, now, &|scopes| {
-            network::make(
-                &live,
-                monitor.clone(),
-                &query,
-                scopes,
-                &time,
-                &degradations,
-                now,
-            )
+            network::make(&live, monitor.clone(), &query, scopes, &time, &degradations, now)
         })
     };
     let (mut report, targets) = read_history(&shared, make).await?;
-    label
-        .iter()
-        .try_for_each(heartprobe_web::api::selection::check_work)?;
+    label.iter().try_for_each(heartprobe_web::api::selection::check_work)?;
     let hint = |is_service| {
-        if is_service {
-            "; for the availability of a service, use --service NAME"
-        } else {
-            ""
-        }
+        if is_service { "; for the availability of a service, use --service NAME" } else { "" }
     };
     if let Some(service) = report.service.as_ref().filter(|_| report.target_count == 0) {
         return Err(Problem::bad_request(format!(
@@ -146,10 +122,9 @@ async fn get_report(
         )));
     }
     match (group, format) {
-        (Some(group), _) if report.groups.is_empty() => Err(Problem(
-            StatusCode::NOT_FOUND,
-            format!("there is no such group as {group:?}"),
-        )),
+        (Some(group), _) if report.groups.is_empty() => {
+            Err(Problem(StatusCode::NOT_FOUND, format!("there is no such group as {group:?}")))
+        }
         (_, AnswerFormat::Json) => {
             report.targets = targets.take(limit).collect();
             let fleet = shared.web.exporter.live.whole_fleet();
@@ -163,10 +138,7 @@ async fn get_report(
             let targets = targets.take(limit);
             let rows = report.csv_rows().chain(targets.map(rows::target_row));
             let parts = stream::iter(rows).chunks(CSV_PART);
-            Ok(csv::stream(
-                parts.map(|rows| Ok(csv::csv(&rows))),
-                missing.as_deref(),
-            ))
+            Ok(csv::stream(parts.map(|rows| Ok(csv::csv(&rows))), missing.as_deref()))
         }
     }
 }

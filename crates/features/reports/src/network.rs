@@ -65,18 +65,12 @@ pub(super) fn make(
     if live.overview().is_shared() {
         missing.push("delay and loss cover only this monitor's shard".to_owned());
     }
-    let series: Vec<_> = scopes
-        .keys()
-        .take(MAX_SCOPES)
-        .map(|scope| Series::zone(scope))
-        .collect();
+    let series: Vec<_> = scopes.keys().take(MAX_SCOPES).map(|scope| Series::zone(scope)).collect();
     let seconds = time.start / 1_000..time.end.div_ceil(1_000);
     let graphs = if query.graphs { MAX_GRAPHS } else { 0 };
     // Availability does not depend on these files.
     let history = summarize(live, &series, &seconds, graphs, now / 1_000).unwrap_or_else(|error| {
-        missing.push(format!(
-            "cannot read the history of delay and loss: {error}"
-        ));
+        missing.push(format!("cannot read the history of delay and loss: {error}"));
         PeriodSummaries::default()
     });
     missing.extend(history.notices.clone());
@@ -84,9 +78,7 @@ pub(super) fn make(
 
     let mut rows = rows(scopes, &history, query.by.as_deref());
     if let [only] = &mut *rows {
-        let scope = scopes
-            .keys()
-            .find(|scope| Series::zone(scope).name() == only.scope);
+        let scope = scopes.keys().find(|scope| Series::zone(scope).name() == only.scope);
         only.endpoints = scope.map(|scope| PingEndpoints::of_scope(live, scope));
     }
 
@@ -130,9 +122,7 @@ fn list_incidents(
 /// Returns the IDs of the incidents that are about HTTP or TLS requests.
 fn request_ids(incidents: &[Arc<Incident>]) -> Vec<String> {
     let of_requests = incidents.iter().filter(|incident| incident.is_of_requests);
-    of_requests
-        .map(|incident| incident.headline.id.clone())
-        .collect()
+    of_requests.map(|incident| incident.headline.id.clone()).collect()
 }
 
 /// Names the scopes whose row is missing.
@@ -165,14 +155,8 @@ fn is_selected(
         "group" => incident.groups.contains(value),
         name => incident.values.contains(name, value),
     };
-    let mut members = incident
-        .members
-        .iter()
-        .filter_map(|id| fleet.target(fleet.find(id)?));
-    let is_in_group = query
-        .group
-        .as_ref()
-        .is_none_or(|group| incident.groups.contains(group));
+    let mut members = incident.members.iter().filter_map(|id| fleet.target(fleet.find(id)?));
+    let is_in_group = query.group.as_ref().is_none_or(|group| incident.groups.contains(group));
     is_in_group
         && query.label.as_ref().is_none_or(|label| {
             let mut whole = scopes.iter().filter(|(_, coverage)| !coverage.has_others);
@@ -180,9 +164,7 @@ fn is_selected(
                 // Its hosts may have other labels by now.
                 _ if whole.any(|(scope, _)| scope.iter().all(has_label)) => true,
                 // Its hosts were removed.
-                0 => label.matches(None, |name| {
-                    incident.headline.labels.get(name).map(Cow::from)
-                }),
+                0 => label.matches(None, |name| incident.headline.labels.get(name).map(Cow::from)),
                 // A large incident names only its first members, so its zones decide.
                 known if known < incident.peak as usize => {
                     let is_shared =
@@ -217,17 +199,11 @@ fn rows(
     }
     recorded
         .map(|((scope, coverage), (summary, counts))| {
-            let last_label = scope
-                .last()
-                .filter(|_| !coverage.has_others && namesakes[&scope.last()] == 1);
-            let value_of = |label| {
-                last_label
-                    .filter(|last| last.0 == label)
-                    .map(|last| last.1.to_owned())
-            };
-            let rtts = summary
-                .rtts
-                .map(|rtts| rtts.map(|nanos| rounded(f64::from(nanos) / 1e9)));
+            let last_label =
+                scope.last().filter(|_| !coverage.has_others && namesakes[&scope.last()] == 1);
+            let value_of =
+                |label| last_label.filter(|last| last.0 == label).map(|last| last.1.to_owned());
+            let rtts = summary.rtts.map(|rtts| rtts.map(|nanos| rounded(f64::from(nanos) / 1e9)));
             let series = Series::zone(scope);
             ScopeQuality {
                 scope: series.name().to_owned(),
@@ -276,26 +252,14 @@ mod tests {
     #[test]
     fn failing_requests_are_listed_and_marked() {
         let incidents = [("pings", false), ("requests", true)].map(|(id, is_of_requests)| {
-            let headline = Headline::draft(
-                IncidentKind::Loss,
-                IncidentScope::Other,
-                Severity::Warning,
-                0,
-                0,
-            );
+            let headline =
+                Headline::draft(IncidentKind::Loss, IncidentScope::Other, Severity::Warning, 0, 0);
             let mut incident = Incident::new(headline);
             (incident.headline.id, incident.is_of_requests) = (id.to_owned(), is_of_requests);
             Arc::new(incident)
         });
         let (fleet, query, scopes) = (Fleet::default(), ReportQuery::default(), BTreeMap::new());
-        let listed = list_incidents(
-            &incidents,
-            &fleet,
-            &query,
-            &scopes,
-            &(0..1),
-            &mut Vec::new(),
-        );
+        let listed = list_incidents(&incidents, &fleet, &query, &scopes, &(0..1), &mut Vec::new());
         assert_eq!(listed.len(), 2);
         assert_eq!(request_ids(&listed), ["requests"]);
     }

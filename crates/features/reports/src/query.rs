@@ -69,9 +69,7 @@ impl ReportQuery {
         let (by, selector) = (self.by.clone(), self.label.clone());
         move |name| {
             by.as_deref() == Some(name)
-                || selector
-                    .as_ref()
-                    .is_some_and(|matchers| matchers.uses_label(name))
+                || selector.as_ref().is_some_and(|matchers| matchers.uses_label(name))
         }
     }
 
@@ -84,12 +82,9 @@ impl ReportQuery {
 
     /// Checks the question at `now`, and returns its period.
     pub fn period(&self, now: u64) -> Result<Period, String> {
-        if self
-            .objective
-            .is_some_and(|percent| !(percent > 1.0 && percent < 100.0))
-        {
+        if self.objective.is_some_and(|percent| !(percent > 1.0 && percent < 100.0)) {
             return Err(
-                "objective: expected a percentage above 1 and below 100, such as 99.9".to_owned(),
+                "objective: expected a percentage above 1 and below 100, such as 99.9".to_owned()
             );
         }
         if self.by.as_deref().is_some_and(|name| !is_label_name(name)) {
@@ -102,21 +97,15 @@ impl ReportQuery {
                 return Err("month: expected neither since nor until beside it".to_owned());
             }
             (None, since, until) => {
-                since.map_or(
-                    now.saturating_sub(USUAL_LENGTH.as_millis() as u64),
-                    |since| since.0,
-                )..until.map_or(now, |until| until.0)
+                since.map_or(now.saturating_sub(USUAL_LENGTH.as_millis() as u64), |since| since.0)
+                    ..until.map_or(now, |until| until.0)
             }
         };
         let time = asked.start..asked.end.min(now);
         match (time.is_empty(), &self.month) {
             (true, Some(month)) => Err(format!("month: {month} has not begun")),
             (true, None) => Err("since: expected a time before until and before now".to_owned()),
-            (false, _) => Ok(Period {
-                time,
-                remaining: asked.end.saturating_sub(now),
-                zone,
-            }),
+            (false, _) => Ok(Period { time, remaining: asked.end.saturating_sub(now), zone }),
         }
     }
 }
@@ -128,10 +117,7 @@ mod tests {
     #[test]
     fn report_ends_now_at_the_latest() {
         let period = |query: ReportQuery| {
-            query
-                .period(60_000)
-                .ok()
-                .map(|period| (period.time, period.remaining))
+            query.period(60_000).ok().map(|period| (period.time, period.remaining))
         };
         let between = |since, until| {
             period(ReportQuery {
@@ -144,10 +130,7 @@ mod tests {
         assert_eq!(between(1, 70_000), Some((1..60_000, 10_000)));
         assert_eq!(between(60_000, 70_000), None);
         let month = |month: &str| {
-            period(ReportQuery {
-                month: Some(month.into()),
-                ..ReportQuery::default()
-            })
+            period(ReportQuery { month: Some(month.into()), ..ReportQuery::default() })
         };
         assert_eq!(
             [month("1970-01"), month("1970-02")],

@@ -35,40 +35,25 @@ impl FleetReport {
     pub fn csv_rows(self) -> impl Iterator<Item = [String; 23]> {
         let scopes = self.network.unwrap_or_default().scopes;
         let by_name = |name: fn(&ScopeQuality) -> Option<String>| -> HashMap<_, _> {
-            scopes
-                .iter()
-                .filter_map(|one| Some((name(one)?, one.clone())))
-                .collect()
+            scopes.iter().filter_map(|one| Some((name(one)?, one.clone()))).collect()
         };
-        let (of_zones, of_groups) = (
-            by_name(|one| one.zone.clone()),
-            by_name(|one| one.group.clone()),
-        );
+        let (of_zones, of_groups) =
+            (by_name(|one| one.zone.clone()), by_name(|one| one.group.clone()));
         let zones = self.zones.into_iter();
         let groups = self.groups.into_iter();
         std::iter::once(HEAD.map(str::to_owned))
             .chain(zones.map(move |one| {
-                row(
-                    ["", "", &one.zone],
-                    one.availability,
-                    of_zones.get(&one.zone),
-                )
+                row(["", "", &one.zone], one.availability, of_zones.get(&one.zone))
             }))
             .chain(groups.map(move |one| {
-                row(
-                    [&one.group, "", ""],
-                    one.availability,
-                    of_groups.get(&one.group),
-                )
+                row([&one.group, "", ""], one.availability, of_groups.get(&one.group))
             }))
             .chain(self.targets.into_iter().map(target_row))
     }
 }
 
 pub(super) fn target_row(
-    TargetAvailability {
-        id, availability, ..
-    }: TargetAvailability,
+    TargetAvailability { id, availability, .. }: TargetAvailability,
 ) -> [String; 23] {
     row([&id.group, &id.target, ""], availability, None)
 }
@@ -104,7 +89,6 @@ fn row(
         count(quality.and_then(|quality| quality.pings_lost)),
         endpoints.map_or_else(String::new, |ends| ends.sources.join(" ")),
         endpoints.map_or_else(String::new, |ends| ends.destinations.join(" ")),
-        of.facts
-            .map_or_else(String::new, |facts| facts.failed_checks()),
+        of.facts.map_or_else(String::new, |facts| facts.failed_checks()),
     ]
 }

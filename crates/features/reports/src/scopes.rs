@@ -48,17 +48,12 @@ impl<'a> Scopes<'a> {
 
     fn add(&mut self, labels: Labels<'a>, is_selected: bool, is_expected: bool) {
         let levels = self.levels.iter();
-        let zone: Scope<'a> = levels
-            .filter_map(|level| Some((&**level, labels.get(level)?)))
-            .collect();
+        let zone: Scope<'a> =
+            levels.filter_map(|level| Some((&**level, labels.get(level)?))).collect();
         let group = [("group", labels.group())];
         // The host is in the figures of all these, but asks only for the row of the finest.
         for depth in 0..=zone.len() {
-            let scope = if depth == 0 {
-                &group[..]
-            } else {
-                &zone[..depth]
-            };
+            let scope = if depth == 0 { &group[..] } else { &zone[..depth] };
             let coverage = self.found.entry(scope.to_vec()).or_default();
             coverage.has_selected |= is_selected && depth == zone.len();
             coverage.has_others |= !is_selected;

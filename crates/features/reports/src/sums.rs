@@ -73,10 +73,7 @@ impl<'a> Sums<'a> {
     fn select(&mut self, cohort: Cohort<'a>, query: &ReportQuery, numbers: &TargetNumbers) {
         let Cohort { targets, periods } = cohort;
         let in_group = |period: &&TargetPeriod<'_>| {
-            query
-                .group
-                .as_deref()
-                .is_none_or(|group| period.labels.group() == group)
+            query.group.as_deref().is_none_or(|group| period.labels.group() == group)
         };
         let (periods, others): (Vec<_>, Vec<_>) = periods.iter().partition(in_group);
         for period in others {
@@ -138,10 +135,7 @@ impl<'a> Sums<'a> {
             Some("target") => {
                 for &number in &targets {
                     let name = numbers.id(number).target.to_string();
-                    self.zones
-                        .entry(name.into())
-                        .or_default()
-                        .add(periods.iter(), 1);
+                    self.zones.entry(name.into()).or_default().add(periods.iter(), 1);
                 }
             }
             Some(by) => {
@@ -167,10 +161,7 @@ pub(super) fn make(
     outages: &[Arc<Incident>],
     now: u64,
     network: &dyn Fn(&BTreeMap<Scope<'_>, ScopeCoverage>) -> NetworkReport,
-) -> io::Result<(
-    FleetReport,
-    impl Iterator<Item = TargetAvailability> + Send + use<>,
-)> {
+) -> io::Result<(FleetReport, impl Iterator<Item = TargetAvailability> + Send + use<>)> {
     let snapshot = live.snapshot();
     let settings = live.incidents.settings.load_full();
     let (is_named, levels) = (query.label_filter(), settings.topology.clone());
@@ -186,13 +177,7 @@ pub(super) fn make(
     for cohort in history.cohorts(&snapshot) {
         sums.select(cohort, query, history.numbers());
     }
-    let Sums {
-        total,
-        mut groups,
-        zones,
-        targets,
-        scopes,
-    } = sums;
+    let Sums { total, mut groups, zones, targets, scopes } = sums;
     let scopes = scopes.finish(history.numbers().fleet(), query);
     let outages = costs::rank(outages, &targets.down(), &history);
     let in_group = count_by(&outages, "group");
@@ -206,19 +191,10 @@ pub(super) fn make(
         }
     };
     let configured = history.numbers().fleet().groups.iter().filter(|group| {
-        !group.gone
-            && query
-                .group
-                .as_deref()
-                .is_none_or(|name| *group.name == *name)
+        !group.gone && query.group.as_deref().is_none_or(|name| *group.name == *name)
     });
     let mut in_order: Vec<_> = configured
-        .map(|group| {
-            (
-                &*group.name,
-                groups.remove(&*group.name).unwrap_or_default(),
-            )
-        })
+        .map(|group| (&*group.name, groups.remove(&*group.name).unwrap_or_default()))
         .collect();
     let has_all = query.label.is_none() && service.is_none() || query.group.is_some();
     in_order.retain(|(_, sum)| has_all || sum.targets > 0);
@@ -281,10 +257,7 @@ fn describe_missing(
         Damage::describe(history.damage().iter().chain(&damage)),
         dropped,
     ];
-    Ok(notices
-        .into_iter()
-        .flatten()
-        .reduce(|one, next| format!("{one}; {next}")))
+    Ok(notices.into_iter().flatten().reduce(|one, next| format!("{one}; {next}")))
 }
 
 /// Describes the time that counts twice because the clock was set back; `None` if there is none.
@@ -316,10 +289,7 @@ fn describe_gaps(history: &FleetHistory, Period { time, zone, .. }: &Period) -> 
             calendar::format(gap.end, zone, "%F %T %Z")
         )
     };
-    let (observed, length) = (
-        history.observed().length_within(time),
-        time.end - time.start,
-    );
+    let (observed, length) = (history.observed().length_within(time), time.end - time.start);
     Some(format!(
         "this monitor observed {} of {}; it has no record {}{more}",
         rounded(observed),

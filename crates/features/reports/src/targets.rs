@@ -25,10 +25,7 @@ pub(super) struct TargetSums {
 
 impl TargetSums {
     pub fn new(limit: usize) -> Self {
-        Self {
-            limit,
-            ..Self::default()
-        }
+        Self { limit, ..Self::default() }
     }
 
     pub fn add(&mut self, targets: Vec<u32>, each: Availability, is_current: bool) {
@@ -40,16 +37,13 @@ impl TargetSums {
         }
         let cohort = self.cohorts.len() as u32;
         self.cohorts.push((each, is_current));
-        self.targets
-            .extend(targets.into_iter().map(|number| (number, cohort)));
+        self.targets.extend(targets.into_iter().map(|number| (number, cohort)));
     }
 
     /// Returns the numbers of the targets that were down.
     pub fn down(&self) -> HashSet<u32> {
-        let down = self
-            .targets
-            .iter()
-            .filter(|&&(_, cohort)| self.cohorts[cohort as usize].0.down > 0);
+        let down =
+            self.targets.iter().filter(|&&(_, cohort)| self.cohorts[cohort as usize].0.down > 0);
         down.map(|&(number, _)| number).collect()
     }
 
@@ -61,16 +55,10 @@ impl TargetSums {
         remaining: u64,
         objective: Option<f64>,
     ) -> impl Iterator<Item = TargetAvailability> + Send + 'static {
-        let Self {
-            cohorts,
-            mut targets,
-            ..
-        } = self;
+        let Self { cohorts, mut targets, .. } = self;
         let mut causes = HashMap::new();
         for cause in cohorts.iter().filter_map(|(sum, _)| sum.cause) {
-            causes
-                .entry(cause)
-                .or_insert_with(|| history.cause(cause).clone());
+            causes.entry(cause).or_insert_with(|| history.cause(cause).clone());
         }
         let numbers = history.into_numbers();
         // The stable sort is faster here, because each cohort is a sorted run.
@@ -96,14 +84,7 @@ mod tests {
     fn targets_that_cannot_be_among_the_rows_are_not_kept() {
         let mut sums = TargetSums::new(2);
         for (number, down) in [(3, 0), (5, 0), (6, 0), (7, 1), (4, 0)] {
-            sums.add(
-                vec![number],
-                Availability {
-                    down,
-                    ..Availability::default()
-                },
-                true,
-            );
+            sums.add(vec![number], Availability { down, ..Availability::default() }, true);
         }
         assert_eq!(sums.targets, [(3, 0), (5, 1), (7, 2), (4, 3)]);
     }

@@ -107,10 +107,7 @@ impl Agent {
         xdp: Vec<String>,
     ) -> anyhow::Result<Self> {
         let mut health = Health::default();
-        let host_health = HostHealth {
-            health: health.read(),
-            boot: status::boot(),
-        };
+        let host_health = HostHealth { health: health.read(), boot: status::boot() };
         let (_, reports) = mpsc::channel(1);
         let mut agent = Self {
             file,
@@ -150,23 +147,14 @@ impl Agent {
         if let Some((listener, access)) = web {
             tracing::info!("serving metrics on {}", listener.local_addr()?);
             let router = self.metrics.router();
-            tokio::spawn(server::serve(
-                listener,
-                access,
-                router,
-                std::future::pending(),
-            ));
+            tokio::spawn(server::serve(listener, access, router, std::future::pending()));
         }
         let watchdog = systemd::watchdog();
         let mut turn = interval(watchdog.map_or(TURN, |feed| TURN.min(feed)));
         turn.set_missed_tick_behavior(MissedTickBehavior::Delay);
         notify(&[NotifyState::Ready]);
         loop {
-            let held = self
-                .services
-                .iter()
-                .filter_map(ServiceWatch::report_due)
-                .min();
+            let held = self.services.iter().filter_map(ServiceWatch::report_due).min();
             tokio::select! {
                 _ = stop.recv() => break,
                 _ = hangup.recv() => self.reload(),
@@ -235,10 +223,8 @@ impl Agent {
         let now = Instant::now();
         self.repeat = now + repeat_after(self.beat.period());
         let still_holds = |name: &str, beat: &Message| {
-            let is_alive = self
-                .services
-                .iter()
-                .any(|service| service.name == name && service.is_alive(now));
+            let is_alive =
+                self.services.iter().any(|service| service.name == name && service.is_alive(now));
             is_alive || beat.reports_failure() || beat.announces_restart()
         };
         let overdue = self.monitors.iter().flat_map(MonitorLink::overdue);
@@ -308,8 +294,7 @@ impl Agent {
             && let Some(restart) = service.due_restart(memory, now)
         {
             let counters = self.metrics.restarts(&service.name);
-            self.restarts
-                .start(&service.name, restart, service.awaits_start(), counters);
+            self.restarts.start(&service.name, restart, service.awaits_start(), counters);
         }
         self.beat(|index| is_beat_due && index == report.service);
     }
@@ -333,11 +318,7 @@ impl Agent {
     }
 
     fn receive_answer(&mut self, message: &Message, from: SocketAddr) {
-        let mut monitors = self
-            .monitors
-            .iter_mut()
-            .filter(|m| m.is_at(from))
-            .peekable();
+        let mut monitors = self.monitors.iter_mut().filter(|m| m.is_at(from)).peekable();
         if monitors.peek().is_none() {
             return;
         }
@@ -368,9 +349,7 @@ impl Agent {
             let interval = monitor.expected_interval()?;
             Some((interval, monitor.name()))
         });
-        let strictest = expected
-            .min()
-            .filter(|&(interval, _)| interval < self.beat_interval);
+        let strictest = expected.min().filter(|&(interval, _)| interval < self.beat_interval);
         let pace = strictest.map_or(self.beat_interval, |(interval, _)| interval);
         if pace == self.beat.period() {
             return;
@@ -435,9 +414,7 @@ impl Agent {
 
         let mut before = std::mem::take(&mut self.monitors);
         let monitors = config.monitors.into_iter().map(|name| {
-            let known = before
-                .iter()
-                .position(|monitor| monitor.name() == &*name.text);
+            let known = before.iter().position(|monitor| monitor.name() == &*name.text);
             known.map_or_else(
                 || MonitorLink::new(name, config.ack),
                 |at| before.swap_remove(at).with_acks(config.ack),

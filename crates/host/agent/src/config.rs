@@ -98,11 +98,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// The values of `report`, and whether each reports a failed check at once.
 const REPORTS: [(&str, bool); 2] = [("after-timeout", false), ("at-once", true)];
 
-const XDP_MODES: [(&str, XdpMode); 3] = [
-    ("auto", XdpMode::Auto),
-    ("native", XdpMode::Native),
-    ("generic", XdpMode::Generic),
-];
+const XDP_MODES: [(&str, XdpMode); 3] =
+    [("auto", XdpMode::Auto), ("native", XdpMode::Native), ("generic", XdpMode::Generic)];
 
 /// Reads an agent's configuration file, and its key files.
 ///
@@ -136,9 +133,7 @@ pub fn parse(source: &[u8], folder: &path::Path, problems: &mut Problems) -> Opt
     let beat_intervals = *BEAT_INTERVALS.start()..=session.unwrap_or(WEEK);
     let beat_interval = top.beat_interval.duration(&beat_intervals);
     let beat_interval = beat_interval.or(session.map(|session| session / 3));
-    top.monitors
-        .at(start)
-        .required("write a list of addresses and names");
+    top.monitors.at(start).required("write a list of addresses and names");
     let reports_at_once = top.report.word(&REPORTS).unwrap_or(false);
     let sends_output = top.output.switch().unwrap_or(false);
     let mut names = HashMap::new();
@@ -152,10 +147,7 @@ pub fn parse(source: &[u8], folder: &path::Path, problems: &mut Problems) -> Opt
         ack: top.ack.switch().unwrap_or(true),
         beat_interval: beat_interval.unwrap_or(BEAT_INTERVAL),
         session: session.unwrap_or_default(),
-        restart_time: top
-            .restart_time
-            .duration(&RESTART_TIMES)
-            .unwrap_or(RESTART_TIME),
+        restart_time: top.restart_time.duration(&RESTART_TIMES).unwrap_or(RESTART_TIME),
         services: top
             .services
             .list(|item| read_service(item, reports_at_once, sends_output, &mut names)),
@@ -171,9 +163,7 @@ fn read_reflect(field: &Field<'_>) -> Option<ReflectorConfig> {
     }
     let keys = ReflectKeys::read(field)?;
     let example = "0.0.0.0:4862 or \"[::]:4862\"";
-    let networks = keys
-        .peer_networks
-        .list(|item| item.parse(PeerPolicy::parse_network));
+    let networks = keys.peer_networks.list(|item| item.parse(PeerPolicy::parse_network));
     Some(ReflectorConfig {
         listen: keys.listen.list(|item| item.socket_address(example)),
         xdp: read_interfaces(&keys.xdp),
@@ -219,10 +209,7 @@ fn read_service(
     let advice = "write how to check the service, such as {systemd: nginx.service}";
     let check = keys.check.required(advice).and_then(check::read);
     Some(ServiceConfig {
-        interval: keys
-            .interval
-            .duration(&CHECK_INTERVALS)
-            .unwrap_or(CHECK_INTERVAL),
+        interval: keys.interval.duration(&CHECK_INTERVALS).unwrap_or(CHECK_INTERVAL),
         timeout: keys.timeout.duration(&TIMEOUTS).unwrap_or(TIMEOUT),
         reports_at_once: keys.report.word(&REPORTS).unwrap_or(reports_at_once),
         sends_output: keys.output.switch().unwrap_or(sends_output),

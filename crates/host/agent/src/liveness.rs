@@ -79,11 +79,7 @@ impl Liveness {
     fn parse(line: &str) -> Option<Self> {
         let (word, rest) = line.strip_suffix('\n')?.split_once(' ')?;
         match word {
-            "lives" => rest
-                .parse()
-                .ok()
-                .map(Duration::from_millis)
-                .map(Self::Lives),
+            "lives" => rest.parse().ok().map(Duration::from_millis).map(Self::Lives),
             "up" => Some(Self::UpAtMonitors),
             "fails" => Some(Self::Fails(rest.into())),
             "unconfirmed" => Some(Self::Unconfirmed(rest.into())),
@@ -179,11 +175,7 @@ impl LivenessSocket {
         let (ask, queries) = mpsc::channel(CLIENTS);
         let mut server = JoinSet::new();
         server.spawn(serve(listener, ask));
-        Ok(Self {
-            path: path.to_owned(),
-            queries,
-            _server: server,
-        })
+        Ok(Self { path: path.to_owned(), queries, _server: server })
     }
 
     /// Returns where it is.
@@ -230,9 +222,7 @@ async fn answer(mut stream: UnixStream, ask: mpsc::Sender<LivenessQuestion>) -> 
 
 async fn read_line(stream: &mut UnixStream) -> io::Result<String> {
     let mut line = String::new();
-    BufReader::new(stream.take(MAX_LINE))
-        .read_line(&mut line)
-        .await?;
+    BufReader::new(stream.take(MAX_LINE)).read_line(&mut line).await?;
     Ok(line)
 }
 

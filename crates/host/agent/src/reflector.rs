@@ -145,26 +145,17 @@ impl SocketReflector {
         });
         let waker = Waker::new()?;
         let pinger = PeerPinger::new(random::epoch()?, policy);
-        let witnesses = sockets
-            .iter()
-            .map(|_| Witness::new(pinger.clone()))
-            .collect();
+        let witnesses = sockets.iter().map(|_| Witness::new(pinger.clone())).collect();
         let mesh = MeshPinger::new(pinger, policy)?;
         let stamp = StampReflector::new(stamp_sockets)?;
-        let thread = std::thread::Builder::new()
-            .name("reflector".into())
-            .spawn({
-                let (shared, waker) = (shared.clone(), waker.clone());
-                move || {
-                    privileges::drop_capabilities();
-                    serve(&sockets, witnesses, mesh, stamp, &shared, &waker)
-                }
-            })?;
-        Ok(Self {
-            shared,
-            waker,
-            thread,
-        })
+        let thread = std::thread::Builder::new().name("reflector".into()).spawn({
+            let (shared, waker) = (shared.clone(), waker.clone());
+            move || {
+                privileges::drop_capabilities();
+                serve(&sockets, witnesses, mesh, stamp, &shared, &waker)
+            }
+        })?;
+        Ok(Self { shared, waker, thread })
     }
 
     /// Returns whether the loop has ended, which happens only on request or on a fatal error.
@@ -195,24 +186,14 @@ fn serve(
 ) -> io::Result<()> {
     let (mut inbox, mut outbox) = (Inbox::with_room(BATCH), Outbox::new());
     while !shared.stop.load(Relaxed) {
-        let ends = witnesses
-            .iter()
-            .filter_map(Witness::next_end)
-            .chain(mesh.next_round());
+        let ends = witnesses.iter().filter_map(Witness::next_end).chain(mesh.next_round());
         let idle = clock::monotonic() + IDLE;
         let readers = sockets.iter().chain(&stamp.sockets);
         wait(readers, waker, ends.fold(idle, Moment::min))?;
         for (number, (socket, witness)) in sockets.iter().zip(&mut witnesses).enumerate() {
             for _ in 0..MAX_READS {
                 let count = socket.receive(&mut inbox)?;
-                answer(
-                    (number, socket),
-                    &inbox,
-                    &mut outbox,
-                    witness,
-                    &mut mesh,
-                    shared,
-                );
+                answer((number, socket), &inbox, &mut outbox, witness, &mut mesh, shared);
                 socket.flush(&mut outbox);
                 if count < BATCH {
                     break;

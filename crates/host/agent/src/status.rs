@@ -24,19 +24,12 @@ impl Health {
     /// Returns the CPU load since the last call (upper 16 bits) and the used memory (lower), in hundredths of a percent, see
     /// [`probe_common::wire::Message::health`].
     pub fn read(&mut self) -> u32 {
-        let now = fs::read_to_string("/proc/stat")
-            .ok()
-            .and_then(|text| jiffies(&text));
+        let now = fs::read_to_string("/proc/stat").ok().and_then(|text| jiffies(&text));
         let cpu = now.and_then(|now| {
             let last = self.last.replace(now)?;
-            share(
-                now.busy.checked_sub(last.busy)?,
-                now.all.checked_sub(last.all)?,
-            )
+            share(now.busy.checked_sub(last.busy)?, now.all.checked_sub(last.all)?)
         });
-        let memory = fs::read_to_string("/proc/meminfo")
-            .ok()
-            .and_then(|text| memory_used(&text));
+        let memory = fs::read_to_string("/proc/meminfo").ok().and_then(|text| memory_used(&text));
         health(cpu, memory)
     }
 }
@@ -74,10 +67,7 @@ fn jiffies(stat: &str) -> Option<Jiffies> {
         .collect();
     // User time includes guest time, so the first eight columns are everything.
     let all = numbers.get(..8)?.iter().sum();
-    Some(Jiffies {
-        busy: all - numbers[3] - numbers[4],
-        all,
-    })
+    Some(Jiffies { busy: all - numbers[3] - numbers[4], all })
 }
 
 fn memory_used(meminfo: &str) -> Option<u16> {
@@ -91,9 +81,7 @@ fn memory_used(meminfo: &str) -> Option<u16> {
 
 /// Returns `part` of `whole` in hundredths of a percent.
 fn share(part: u64, whole: u64) -> Option<u16> {
-    (part * 10_000)
-        .checked_div(whole)
-        .map(|share| share.min(10_000) as u16)
+    (part * 10_000).checked_div(whole).map(|share| share.min(10_000) as u16)
 }
 
 #[cfg(test)]
@@ -105,10 +93,7 @@ mod tests {
         let first = jiffies("cpu  10 0 10 70 10 0 0 0 5 0\ncpu0 1").unwrap();
         let second = jiffies("cpu  30 0 20 130 20 0 0 0 5 0\ncpu0 1").unwrap();
         assert_eq!(first, Jiffies { busy: 20, all: 100 });
-        assert_eq!(
-            share(second.busy - first.busy, second.all - first.all),
-            Some(3000)
-        );
+        assert_eq!(share(second.busy - first.busy, second.all - first.all), Some(3000));
         assert_eq!(jiffies("intr 5"), None);
     }
 
@@ -129,11 +114,7 @@ mod tests {
         let mut health = Health::default();
         assert_eq!(health.read() >> 16, u32::from(UNKNOWN));
         let before = health.last;
-        while fs::read_to_string("/proc/stat")
-            .ok()
-            .and_then(|text| jiffies(&text))
-            == before
-        {
+        while fs::read_to_string("/proc/stat").ok().and_then(|text| jiffies(&text)) == before {
             std::thread::yield_now();
         }
         let now = health.read();

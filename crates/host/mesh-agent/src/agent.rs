@@ -167,10 +167,7 @@ impl MeshAgent {
                     time: now.0 / MILLISECOND,
                     ..header
                 };
-                let hello = Report {
-                    flags: flags | Report::HELLO,
-                    ..Report::default()
-                };
+                let hello = Report { flags: flags | Report::HELLO, ..Report::default() };
                 Some(wire::encode(&header, &Body::Report(hello), &route.key))
             }
             Body::Assignment(mut assignment) if cookie == Some(header.cookie) => {
@@ -228,10 +225,7 @@ impl MeshAgent {
         let mut known = std::mem::take(&mut self.peers);
         for session in self.sessions.iter().rev() {
             for &(_, address) in &session.assignment.peers {
-                let is_listed = self
-                    .peers
-                    .iter()
-                    .any(|peer| peer.address.ip() == address.ip());
+                let is_listed = self.peers.iter().any(|peer| peer.address.ip() == address.ip());
                 if is_listed || self.peers.len() == MAX_PEERS {
                     continue;
                 }
@@ -329,10 +323,7 @@ impl MeshAgent {
             if std::mem::take(&mut session.is_interrupted) {
                 report.flags |= Report::INTERRUPTED;
             }
-            let header = Header {
-                time: now.0 / MILLISECOND,
-                ..session.header
-            };
+            let header = Header { time: now.0 / MILLISECOND, ..session.header };
             let bytes = wire::encode(&header, &Body::Report(report), &session.route.key);
             transport.report(&session.route, &bytes);
         }

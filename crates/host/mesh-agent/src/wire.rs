@@ -151,11 +151,7 @@ pub fn hosts_of_report(bytes: &[u8]) -> impl Iterator<Item = u32> {
 
 /// Marks a ping as one of the mesh, from this zone. Every reflector answers it like any other ping.
 pub const fn mark_ping(ping: Message, zone: u32) -> Message {
-    Message {
-        flags: MESH_PING,
-        sent: zone as u64,
-        ..ping
-    }
+    Message { flags: MESH_PING, sent: zone as u64, ..ping }
 }
 
 /// Returns the sender's zone, if the message is a ping of the mesh.
@@ -168,12 +164,9 @@ pub fn encode(header: &Header, body: &Body, key: &Key) -> Vec<u8> {
     let count = |entries: usize| entries.min(MOST_ENTRIES) as u8;
     let head = match body {
         Body::Invitation => [INVITATION, 0, 0, 0],
-        Body::Report(report) => [
-            REPORT,
-            report.flags,
-            count(report.peers.len()),
-            count(report.arrivals.len()),
-        ],
+        Body::Report(report) => {
+            [REPORT, report.flags, count(report.peers.len()), count(report.arrivals.len())]
+        }
         Body::Assignment(assignment) => [ASSIGNMENT, 0, count(assignment.peers.len()), 0],
     };
     let mut bytes = Vec::with_capacity(LONGEST / 2);
@@ -222,10 +215,8 @@ pub fn encode(header: &Header, body: &Body, key: &Key) -> Vec<u8> {
 /// # Errors
 /// If it is malformed, or signed with neither key.
 pub fn decode(bytes: &[u8], keys: &[Key; 2]) -> Result<(Header, Body, Key), WireError> {
-    let (signed, tag) = bytes
-        .split_last_chunk()
-        .filter(|_| is_mesh(bytes))
-        .ok_or(WireError::Malformed)?;
+    let (signed, tag) =
+        bytes.split_last_chunk().filter(|_| is_mesh(bytes)).ok_or(WireError::Malformed)?;
     let key = keys
         .iter()
         .find(|key| siphash24_bytes(key, signed) == u64::from_be_bytes(*tag))
@@ -291,10 +282,7 @@ impl Reader<'_> {
 
 fn peer(entry: [u8; 22]) -> (u32, SocketAddr) {
     let [n0, n1, n2, n3, ip @ .., p0, p1] = entry;
-    let address = (
-        Ipv6Addr::from(ip).to_canonical(),
-        u16::from_be_bytes([p0, p1]),
-    );
+    let address = (Ipv6Addr::from(ip).to_canonical(), u16::from_be_bytes([p0, p1]));
     (u32::from_be_bytes([n0, n1, n2, n3]), address.into())
 }
 

@@ -31,10 +31,7 @@ impl Fleet {
 
     /// Returns the probed address of a target, and all addresses of its DNS name.
     pub(super) fn addresses_of(&self, target: &Target) -> impl Iterator<Item = IpAddr> {
-        let all = self
-            .address_set(target)
-            .into_iter()
-            .flat_map(|set| set.iter().copied());
+        let all = self.address_set(target).into_iter().flat_map(|set| set.iter().copied());
         target.address.map(|at| at.ip()).into_iter().chain(all)
     }
 
@@ -43,12 +40,7 @@ impl Fleet {
         let Some(host) = self.host_of(service) else {
             return BeatSources::default();
         };
-        let namesake = self
-            .shared_names()
-            .claim(service.identity, || self.key_of(host));
-        BeatSources {
-            addresses: self.address_set(host).cloned(),
-            namesake,
-        }
+        let namesake = self.shared_names().claim(service.identity, || self.key_of(host));
+        BeatSources { addresses: self.address_set(host).cloned(), namesake }
     }
 }

@@ -104,9 +104,7 @@ impl BodyPattern {
         let config = thompson::Config::new()
             .which_captures(WhichCaptures::None)
             .nfa_size_limit(Some(MAX_MEMORY));
-        let nfa = thompson::Compiler::new()
-            .configure(config)
-            .build_from_hir(&syntax);
+        let nfa = thompson::Compiler::new().configure(config).build_from_hir(&syntax);
         let matcher = match nfa.ok().and_then(Automaton::build) {
             Some(automaton) => Matcher::Streaming(automaton.into()),
             None if expanded_length(&syntax) <= MAX_LENGTH => {
@@ -115,10 +113,7 @@ impl BodyPattern {
             }
             None => return Err(BodyPatternError::TooComplex),
         };
-        Ok(Self {
-            text: text.into(),
-            matcher,
-        })
+        Ok(Self { text: text.into(), matcher })
     }
 
     /// Continues a search with the next part of the body.
@@ -169,11 +164,7 @@ fn expanded_length(syntax: &Hir) -> usize {
             let count = repetition.max.unwrap_or(repetition.min).max(1);
             expanded_length(&repetition.sub).saturating_mul(count as usize)
         }
-        other => other
-            .subs()
-            .iter()
-            .map(expanded_length)
-            .fold(0, usize::saturating_add),
+        other => other.subs().iter().map(expanded_length).fold(0, usize::saturating_add),
     }
 }
 
@@ -191,9 +182,7 @@ impl Automaton {
 
     /// Visits every state of a lazy DFA. Returns `None` if they do not fit into its cache.
     fn build(nfa: NFA) -> Option<Self> {
-        let config = DFA::config()
-            .cache_capacity(MAX_MEMORY)
-            .minimum_cache_clear_count(Some(0));
+        let config = DFA::config().cache_capacity(MAX_MEMORY).minimum_cache_clear_count(Some(0));
         let dfa = DFA::builder().configure(config).build_from_nfa(nfa).ok()?;
         let (mut cache, classes) = (dfa.create_cache(), dfa.byte_classes());
         let anywhere = start::Config::new().anchored(Anchored::No);
@@ -235,10 +224,7 @@ mod tests {
     fn mistakes_and_patterns_with_too_many_states_are_refused() {
         let error = BodyPattern::new("(ok").unwrap_err().to_string();
         assert_eq!(error, "invalid regular expression: unclosed group");
-        assert_eq!(
-            BodyPattern::new("a[ab]{400}c"),
-            Err(BodyPatternError::TooComplex)
-        );
+        assert_eq!(BodyPattern::new("a[ab]{400}c"), Err(BodyPatternError::TooComplex));
         let usual = r#"(?is)"status"\s*:\s*"(ok|up)".*version \d{1,3}\.\d+.*</html>"#;
         assert!(BodyPattern::new(usual).is_ok());
     }
@@ -248,17 +234,9 @@ mod tests {
         let title = |length| [&b"<title>"[..], &vec![0xfc; length], b"</title>"].concat();
         let cases: [(&str, &[u8], &[u8]); 4] = [
             ("<title>.{1,60}</title>", &title(60), &title(61)),
-            (
-                "<title>.*Welcome",
-                b"<title>Gr\xfc\xdfe, Welcome",
-                b"<title>\xfc\nWelcome",
-            ),
+            ("<title>.*Welcome", b"<title>Gr\xfc\xdfe, Welcome", b"<title>\xfc\nWelcome"),
             ("^[^<]{2}$", b"\xe4\xb0", "ä".as_bytes()),
-            (
-                "^😀.€$",
-                b"\xf0\x9f\x98\x80\xf0\xe2\x82\xac",
-                "😀€".as_bytes(),
-            ),
+            ("^😀.€$", b"\xf0\x9f\x98\x80\xf0\xe2\x82\xac", "😀€".as_bytes()),
         ];
         for (text, good, bad) in cases {
             let pattern = BodyPattern::new(text).unwrap();

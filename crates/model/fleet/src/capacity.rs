@@ -70,21 +70,11 @@ impl Capacity {
         for (what, count, limit, full) in [
             ("targets", fleet.targets.len(), self.targets, NUMBERS),
             ("services", fleet.services.len(), self.services, NUMBERS),
-            (
-                "sets of settings",
-                fleet.classes.len(),
-                MOST_CLASSES,
-                MOST_CLASSES,
-            ),
+            ("sets of settings", fleet.classes.len(), MOST_CLASSES, MOST_CLASSES),
             ("groups", fleet.groups.len(), MOST_GROUPS, MOST_GROUPS),
         ] {
             if count > limit {
-                return Err(Refusal {
-                    what,
-                    count,
-                    limit,
-                    is_reduced: limit < full,
-                });
+                return Err(Refusal { what, count, limit, is_reduced: limit < full });
             }
         }
         Ok(())

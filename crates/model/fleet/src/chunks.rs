@@ -36,11 +36,7 @@ impl<T> ChunkedVec<T> {
     /// Returns an item, or `None` beyond the end.
     #[inline]
     pub fn get(&self, at: usize) -> Option<&T> {
-        if at < self.len {
-            Some(&self.chunks[at / CHUNK][at % CHUNK])
-        } else {
-            None
-        }
+        if at < self.len { Some(&self.chunks[at / CHUNK][at % CHUNK]) } else { None }
     }
 
     /// Returns all items in order.

@@ -17,19 +17,12 @@ const MAX_IN_DETAIL: usize = 100_000;
 
 impl Detail {
     /// All values with their words in the configuration.
-    pub const WORDS: [(&str, Self); 3] = [
-        ("all", Self::All),
-        ("exceptions", Self::Exceptions),
-        ("groups", Self::Groups),
-    ];
+    pub const WORDS: [(&str, Self); 3] =
+        [("all", Self::All), ("exceptions", Self::Exceptions), ("groups", Self::Groups)];
 
     /// Returns the default for this number of targets.
     pub const fn of(targets: usize) -> Self {
-        if targets > MAX_IN_DETAIL {
-            Self::Exceptions
-        } else {
-            Self::All
-        }
+        if targets > MAX_IN_DETAIL { Self::Exceptions } else { Self::All }
     }
 
     /// Returns the word in the configuration.

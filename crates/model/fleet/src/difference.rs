@@ -56,12 +56,7 @@ fn changed_services<'a>(
     let service = |fleet: &'a Fleet, index| {
         let service = fleet.service(index)?;
         let host = fleet.host_of(service)?;
-        Some((
-            service,
-            host.address,
-            host.class,
-            fleet.beat_sources(service),
-        ))
+        Some((service, host.address, host.class, fleet.beat_sources(service)))
     };
     let services = old.services.len().max(new.services.len()) as u32;
     let services = (0..services).map(ServiceIndex);
@@ -89,10 +84,7 @@ mod tests {
                 ..Target::default()
             })
         };
-        Fleet {
-            targets: targets.iter().map(target).collect(),
-            ..Fleet::default()
-        }
+        Fleet { targets: targets.iter().map(target).collect(), ..Fleet::default() }
     }
 
     proptest! {

@@ -26,11 +26,7 @@ impl ServicesByTarget {
     /// Returns the services of a target, in ascending order.
     #[inline]
     pub fn get(&self, target: TargetIndex) -> &[ServiceIndex] {
-        let start = |at: usize| {
-            self.starts
-                .get(at)
-                .map_or(self.services.len(), |&at| at as usize)
-        };
+        let start = |at: usize| self.starts.get(at).map_or(self.services.len(), |&at| at as usize);
         &self.services[start(target.get())..start(target.get() + 1)]
     }
 }
@@ -44,13 +40,8 @@ mod tests {
         let pairs = [(4, 0), (1, 3), (4, 2), (1, 1)];
         let pairs = pairs.map(|(target, service)| (TargetIndex(target), ServiceIndex(service)));
         let index = ServicesByTarget::new(pairs.into_iter());
-        let numbers = |target| -> Vec<_> {
-            index
-                .get(TargetIndex(target))
-                .iter()
-                .map(|at| at.0)
-                .collect()
-        };
+        let numbers =
+            |target| -> Vec<_> { index.get(TargetIndex(target)).iter().map(|at| at.0).collect() };
         let expected: [&[u32]; 6] = [&[], &[1, 3], &[], &[], &[0, 2], &[]];
         assert_eq!([0, 1, 2, 3, 4, 5].map(numbers), expected);
     }

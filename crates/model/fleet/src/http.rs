@@ -77,15 +77,9 @@ impl HttpQuery {
     /// Returns the same request with this `Host`.
     #[must_use]
     pub fn with_host(self, host: &str) -> Self {
-        let others = self
-            .headers
-            .iter()
-            .filter(|(name, _)| !name.eq_ignore_ascii_case("host"));
+        let others = self.headers.iter().filter(|(name, _)| !name.eq_ignore_ascii_case("host"));
         let host = ("Host".to_owned(), host.to_owned());
-        Self {
-            headers: iter::once(host).chain(others.cloned()).collect(),
-            ..self
-        }
+        Self { headers: iter::once(host).chain(others.cloned()).collect(), ..self }
     }
 
     /// Returns the `Host` for a target at `to`, which may have a DNS `name`.
@@ -96,11 +90,7 @@ impl HttpQuery {
             (_, None, IpAddr::V4(ip)) => ip.to_string(),
             (_, None, IpAddr::V6(ip)) => format!("[{ip}]"),
         };
-        if to.port() == self.usual_port() {
-            host
-        } else {
-            format!("{host}:{}", to.port())
-        }
+        if to.port() == self.usual_port() { host } else { format!("{host}:{}", to.port()) }
     }
 
     /// Returns the request, given its [host](Self::host).
@@ -114,9 +104,7 @@ impl HttpQuery {
             ("Accept", "*/*"),
             ("Connection", "close"),
         ];
-        let usual = usual
-            .into_iter()
-            .filter(|(name, _)| self.header(name).is_none());
+        let usual = usual.into_iter().filter(|(name, _)| self.header(name).is_none());
         let own = self.headers.iter().map(|(name, value)| (&**name, &**value));
         let mut request = String::with_capacity(256);
         request.extend(["GET ", &self.path, " HTTP/1.1\r\n"]);
@@ -159,10 +147,7 @@ mod tests {
 
     #[test]
     fn request_names_the_host_unless_a_header_does() {
-        let mut query = HttpQuery {
-            path: "/healthz?a=b".into(),
-            ..HttpQuery::default()
-        };
+        let mut query = HttpQuery { path: "/healthz?a=b".into(), ..HttpQuery::default() };
         let request = |query: &HttpQuery, name, to: &str| {
             String::from_utf8(query.request(&query.host(name, to.parse().unwrap()))).unwrap()
         };

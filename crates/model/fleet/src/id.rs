@@ -119,17 +119,11 @@ mod tests {
     #[test]
     fn service_id_has_three_labels() {
         let id = ServiceId {
-            target: TargetId {
-                group: "db".into(),
-                target: "db-1".into(),
-            },
+            target: TargetId { group: "db".into(), target: "db-1".into() },
             service: "postgres".into(),
         };
         let json = serde_json::to_string(&id).unwrap();
-        assert_eq!(
-            json,
-            r#"{"group":"db","target":"db-1","service":"postgres"}"#
-        );
+        assert_eq!(json, r#"{"group":"db","target":"db-1","service":"postgres"}"#);
     }
 
     proptest! {

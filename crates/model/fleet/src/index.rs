@@ -59,10 +59,8 @@ impl Fleet {
 
     /// Returns the target with this [key](Self::key_of).
     pub fn find_key(&self, key: u64) -> Option<TargetIndex> {
-        self.alike(key).find(|&index| {
-            self.target(index)
-                .is_some_and(|target| self.key_of(target) == key)
-        })
+        self.alike(key)
+            .find(|&index| self.target(index).is_some_and(|target| self.key_of(target) == key))
     }
 
     /// Works like [`Self::find_written`], for the key of a name.
@@ -144,9 +142,6 @@ mod tests {
     fn numbers_are_found_by_their_key() {
         let numbers = Numbers::new([(7, 3), (u32::MAX, 1), (7, 2), (0, 9)].into_iter());
         let get = |key| numbers.get(key).collect::<Vec<_>>();
-        assert_eq!(
-            [get(0), get(7), get(8), get(u32::MAX)],
-            [vec![9], vec![2, 3], vec![], vec![1]]
-        );
+        assert_eq!([get(0), get(7), get(8), get(u32::MAX)], [vec![9], vec![2, 3], vec![], vec![1]]);
     }
 }

@@ -40,11 +40,7 @@ impl LabelSets {
     /// Starts with the sets of a fleet, which keep their numbers.
     pub fn from(sets: ChunkedVec<LabelSet>) -> Self {
         let numbers = sets.iter().cloned().zip(1..).collect();
-        Self {
-            sets,
-            numbers,
-            last: None,
-        }
+        Self { sets, numbers, last: None }
     }
 
     /// Returns all sets, for [`Fleet::labels`](super::Fleet::labels).

@@ -150,21 +150,13 @@ impl Group {
 
     /// Returns a group without labels.
     pub fn named(name: &str) -> Self {
-        Self {
-            name: name.into(),
-            labels: Arc::default(),
-            gone: false,
-            min_up: None,
-        }
+        Self { name: name.into(), labels: Arc::default(), gone: false, min_up: None }
     }
 }
 
 /// A group with one policy: the settings of a target.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "each is a setting of its own"
-)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a setting of its own")]
 pub struct Class {
     /// Index into [`Fleet::groups`].
     pub group: u32,
@@ -265,19 +257,12 @@ impl Class {
 
     /// Returns the scheduled pings a second to each of its targets.
     pub fn ping_rate(&self) -> f64 {
-        if self.pinged {
-            self.interval.as_secs_f64().recip()
-        } else {
-            0.0
-        }
+        if self.pinged { self.interval.as_secs_f64().recip() } else { 0.0 }
     }
 
     /// Returns the heartbeats a second that the services on each of its targets should send.
     pub fn beat_rate(&self) -> f64 {
-        let intervals = self
-            .services
-            .iter()
-            .map(|service| service.policy.limits(0).interval);
+        let intervals = self.services.iter().map(|service| service.policy.limits(0).interval);
         intervals.map(|interval| 1e9 / interval as f64).sum()
     }
 
@@ -296,11 +281,7 @@ impl Class {
     pub fn confirmation(&self) -> Option<ConfirmPolicy> {
         let nanos = |time: Duration| time.as_nanos() as u64;
         let interval = self.confirm_interval?;
-        Some(ConfirmPolicy::new(
-            nanos(self.late_after),
-            nanos(interval),
-            self.policy,
-        ))
+        Some(ConfirmPolicy::new(nanos(self.late_after), nanos(interval), self.policy))
     }
 
     /// Returns how many confirming pings a second each target gets if all become silent at once.
@@ -314,11 +295,7 @@ impl Class {
     /// Returns the policy for mass failures; `None` if detection is off. The window covers the time from `critical` to `dead`, plus
     /// one interval in which all hosts are pinged.
     pub fn mass_failure_policy(&self) -> Option<MassFailurePolicy> {
-        let Policy {
-            critical_after,
-            dead_after,
-            ..
-        } = self.policy;
+        let Policy { critical_after, dead_after, .. } = self.policy;
         let intervals = dead_after.saturating_sub(critical_after.into()) + 1;
         let window = self.interval * intervals + self.timeout;
         (self.mass_failure != MassFailureMode::Off).then_some(MassFailurePolicy {
@@ -407,12 +384,7 @@ impl Fleet {
     pub fn label_of<'a>(&'a self, target: &'a Target, name: &str) -> Option<&'a str> {
         match name {
             "group" => Some(&self.group_of(target).name),
-            name => Some(
-                &self
-                    .all_labels_of(target)
-                    .find(|label| *label.0 == *name)?
-                    .1,
-            ),
+            name => Some(&self.all_labels_of(target).find(|label| *label.0 == *name)?.1),
         }
     }
 
@@ -464,9 +436,7 @@ impl Fleet {
 pub fn label_texts<'a, T: FromIterator<(String, String)>>(
     labels: impl Iterator<Item = &'a (Arc<str>, Arc<str>)>,
 ) -> T {
-    labels
-        .map(|(name, value)| (name.to_string(), value.to_string()))
-        .collect()
+    labels.map(|(name, value)| (name.to_string(), value.to_string())).collect()
 }
 
 #[cfg(any(test, feature = "testing"))]
@@ -501,17 +471,8 @@ mod tests {
         let fleet = Fleet::of_group("a", targets.map(Some).into());
         let moved =
             fleet.at_addresses(|name| name.starts_with("web").then(|| [192, 0, 2, 1].into()));
-        let at = |number: usize| {
-            moved.targets[number]
-                .as_ref()
-                .unwrap()
-                .address
-                .unwrap()
-                .to_string()
-        };
-        assert_eq!(
-            [at(0), at(1), at(2)],
-            ["192.0.2.1:4863", "192.0.2.7:4862", "192.0.2.9:4862"]
-        );
+        let at =
+            |number: usize| moved.targets[number].as_ref().unwrap().address.unwrap().to_string();
+        assert_eq!([at(0), at(1), at(2)], ["192.0.2.1:4863", "192.0.2.7:4862", "192.0.2.9:4862"]);
     }
 }

@@ -46,11 +46,7 @@ pub fn quote<'a>(text: &'a str, fleet: &Fleet) -> Cow<'a, str> {
             has_no_more || !one.is_pattern() && occurs(one) || is_one_value(one, fleet)
         }
     };
-    if literal.iter().all(is_meant) {
-        quoted.into()
-    } else {
-        text.into()
-    }
+    if literal.iter().all(is_meant) { quoted.into() } else { text.into() }
 }
 
 /// Splits a selector only at commas that a name and an operator follow at once.
@@ -63,11 +59,7 @@ fn split(text: &str) -> Option<Vec<Condition<'_>>> {
     let conditions = heads.iter().zip(ends.chain([text.len()]));
     let conditions = conditions.map(|(head, end)| {
         let (_, [name, operator]) = head.extract();
-        Condition {
-            name,
-            operator,
-            value: text[head.get_match().end()..end].into(),
-        }
+        Condition { name, operator, value: text[head.get_match().end()..end].into() }
     });
     Some(conditions.collect())
 }

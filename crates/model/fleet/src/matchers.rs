@@ -75,9 +75,7 @@ impl LabelMatcher {
             return Some(fleet.is_called(target, name));
         }
         let plain = fleet.plain_name(target);
-        plain.map_or(Some(false), |plain| {
-            self.value.matches(plain, &mut self.progress())
-        })
+        plain.map_or(Some(false), |plain| self.value.matches(plain, &mut self.progress()))
     }
 
     fn progress(&self) -> MutexGuard<'_, Progress> {
@@ -100,9 +98,7 @@ pub(crate) fn label_of<'a>(
 impl LabelMatchers {
     /// Returns whether any condition is about this label.
     pub fn uses_label(&self, name: &str) -> bool {
-        self.conditions
-            .iter()
-            .any(|condition| *condition.name == *name)
+        self.conditions.iter().any(|condition| *condition.name == *name)
     }
 
     /// Returns whether all conditions hold for a host with this address and these labels. A label that does not exist is empty.
@@ -159,11 +155,9 @@ impl LabelMatchers {
 
     /// Returns whether all conditions hold for a target.
     pub fn matches_target(&self, fleet: &Fleet, target: &Target) -> bool {
-        self.matches_host(
-            Some((fleet, target)),
-            target.address.map(|at| at.ip()),
-            |name| label_of(fleet, target, name),
-        )
+        self.matches_host(Some((fleet, target)), target.address.map(|at| at.ip()), |name| {
+            label_of(fleet, target, name)
+        })
     }
 
     /// Returns the selector for all of these labels.
@@ -207,17 +201,12 @@ impl TryFrom<String> for LabelMatchers {
         if text.len() > MAX_LENGTH {
             return Err(SelectorError::TooLong(text.len(), MAX_LENGTH));
         }
-        let network = text
-            .trim()
-            .parse()
-            .or_else(|_| text.trim().parse::<IpAddr>().map(IpNet::from));
+        let network =
+            text.trim().parse().or_else(|_| text.trim().parse::<IpAddr>().map(IpNet::from));
         let text = network.map_or(text, |network| format!("{NETWORK}={}", network.trunc()));
         let conditions = selector::parse(&text)?;
         if conditions.len() > MAX_CONDITIONS {
-            return Err(SelectorError::TooManyConditions(
-                conditions.len(),
-                MAX_CONDITIONS,
-            ));
+            return Err(SelectorError::TooManyConditions(conditions.len(), MAX_CONDITIONS));
         }
         if let Some([first, second]) = selector::contradiction(&conditions) {
             let name = first.name.into();
@@ -242,10 +231,7 @@ impl TryFrom<String> for LabelMatchers {
                 progress: Arc::default(),
             })
         };
-        let conditions = conditions
-            .iter()
-            .map(matcher)
-            .collect::<Result<_, SelectorError>>()?;
+        let conditions = conditions.iter().map(matcher).collect::<Result<_, SelectorError>>()?;
         Ok(Self { text, conditions })
     }
 }
@@ -283,11 +269,7 @@ mod tests {
             ("network!=2001:db8::/32", true),
         ] {
             let matchers = LabelMatchers::try_from(text.to_owned()).unwrap();
-            assert_eq!(
-                matchers.matches("10.1.2.3".parse().ok(), value),
-                matches,
-                "{text}"
-            );
+            assert_eq!(matchers.matches("10.1.2.3".parse().ok(), value), matches, "{text}");
         }
         for text in ["", "rack", "=r7", "rack=~("] {
             assert!(LabelMatchers::try_from(text.to_owned()).is_err(), "{text}");
@@ -295,9 +277,7 @@ mod tests {
     }
 
     fn refusal(text: &str) -> String {
-        LabelMatchers::try_from(text.to_owned())
-            .unwrap_err()
-            .to_string()
+        LabelMatchers::try_from(text.to_owned()).unwrap_err().to_string()
     }
 
     #[test]
@@ -321,9 +301,7 @@ mod tests {
 
     #[test]
     fn long_lists_of_hosts_are_within_the_limits() {
-        let hosts: Vec<_> = (0..600)
-            .map(|n| format!(r"{n}-web\.example\.org"))
-            .collect();
+        let hosts: Vec<_> = (0..600).map(|n| format!(r"{n}-web\.example\.org")).collect();
         let text = format!(r"target=~(?i){},rack=~\pL+\d*", hosts.join("|"));
         assert!(LabelMatchers::try_from(text).is_ok());
     }

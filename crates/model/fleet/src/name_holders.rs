@@ -30,11 +30,7 @@ impl NameHolders<'_> {
     pub(super) fn claim(self, new: &Fleet, target: &Target) -> NameClaim {
         let current = || {
             let fleet = self.fleet?;
-            Some(
-                fleet
-                    .target(fleet.find_written(&new.id_of(target))?)?
-                    .endpoint(),
-            )
+            Some(fleet.target(fleet.find_written(&new.id_of(target))?)?.endpoint())
         };
         if target.origin != Origin::Listed {
             NameClaim::Configured
@@ -76,10 +72,8 @@ impl Fleet {
 
     fn holders_among(&self, is_wanted: impl Fn(&Target) -> bool) -> Vec<u64> {
         let classes = (0..self.classes.len()).map(|class| ClassIndex(class as u16));
-        let parents: BTreeSet<_> = classes
-            .flat_map(|class| self.parents(class))
-            .flatten()
-            .collect();
+        let parents: BTreeSet<_> =
+            classes.flat_map(|class| self.parents(class)).flatten().collect();
         let repeated = &self.patch_limits.repeated;
         let is_repeated = |target: &Target| {
             !repeated.is_empty() && repeated.binary_search(&hash(&Identity::of(target))).is_ok()

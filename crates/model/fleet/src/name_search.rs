@@ -46,10 +46,7 @@ impl Fleet {
     /// Returns the groups that can have a target of this name. Only those that the caller takes
     /// count as asked.
     fn candidates(&self, name: &str) -> impl Iterator<Item = &Group> {
-        let NameIndex {
-            asked_groups,
-            groups,
-        } = &self.index.names;
+        let NameIndex { asked_groups, groups } = &self.index.names;
         let is_indexed =
             self.groups.len() > FEW_GROUPS && asked_groups.load(Relaxed) > self.targets.len();
         let indexed = is_indexed.then(|| {
@@ -67,10 +64,7 @@ impl Fleet {
                 .map(|group| &self.groups[group as usize])
         });
         let all = (!is_indexed).then(|| self.groups.iter());
-        let candidates = all
-            .into_iter()
-            .flatten()
-            .chain(indexed.into_iter().flatten());
+        let candidates = all.into_iter().flatten().chain(indexed.into_iter().flatten());
         candidates.inspect(|_| {
             asked_groups.fetch_add(1, Relaxed);
         })
@@ -84,15 +78,10 @@ impl Fleet {
     ) -> impl Iterator<Item = TargetIndex> {
         let exists = |group: &&Group| !group.gone;
         let find = |group: &Group, target: &str| {
-            self.find_written(&TargetId {
-                group: group.name.clone(),
-                target: target.into(),
-            })
+            self.find_written(&TargetId { group: group.name.clone(), target: target.into() })
         };
-        let mut called_so = candidates
-            .filter(exists)
-            .filter_map(move |group| find(group, name))
-            .peekable();
+        let mut called_so =
+            candidates.filter(exists).filter_map(move |group| find(group, name)).peekable();
         if called_so.peek().is_some() || !name.contains('/') {
             return called_so.chain(None);
         }
@@ -122,10 +111,7 @@ mod tests {
         let mut fleet = Fleet::default();
         for group in 0..100_u8 {
             fleet.groups.push(Group::named(&format!("g{group}")));
-            fleet.classes.push(Class {
-                group: group.into(),
-                ..Class::default()
-            });
+            fleet.classes.push(Class { group: group.into(), ..Class::default() });
             for (last, name) in (1..).zip(["tor", "gw", "gw"]) {
                 fleet.targets.push(Some(Target {
                     name: Name::Given(name_of(name, group).into()),

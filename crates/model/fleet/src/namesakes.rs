@@ -59,9 +59,8 @@ impl Fleet {
         list_of: impl Fn(TargetIndex) -> String,
     ) -> Vec<TargetIndex> {
         let namesakes = self.namesakes();
-        let names = namesakes
-            .iter()
-            .filter_map(|hosts| self.ambiguous_name(hosts, holders, &list_of));
+        let names =
+            namesakes.iter().filter_map(|hosts| self.ambiguous_name(hosts, holders, &list_of));
         self.index.ambiguous_names =
             Arc::new(names.map(|name| (name.plain.clone(), name)).collect());
         let namesakes = namesakes.concat();
@@ -91,19 +90,12 @@ impl Fleet {
         list_of: &impl Fn(TargetIndex) -> String,
     ) -> Option<AmbiguousName> {
         let first_listed = *hosts.first()?;
-        let mut hosts = hosts
-            .iter()
-            .filter_map(|&index| Some((index, self.target(index)?)));
-        let first = hosts
-            .clone()
-            .min_by_key(|(_, target)| holders.claim(self, target))?;
+        let mut hosts = hosts.iter().filter_map(|&index| Some((index, self.target(index)?)));
+        let first = hosts.clone().min_by_key(|(_, target)| holders.claim(self, target))?;
         let second = hosts.find(|(_, other)| other.endpoint() != first.1.endpoint())?;
         let group = self.groups.get(self.class_of(first.1).group as usize)?;
         Some(AmbiguousName {
-            plain: TargetId {
-                group: group.name.clone(),
-                target: first.1.name.text()?.into(),
-            },
+            plain: TargetId { group: group.name.clone(), target: first.1.name.text()?.into() },
             hosts: [first, second].map(|(index, host)| (full_name(host).into(), list_of(index))),
             is_holder_listed_first: first.0 == first_listed,
         })
@@ -153,9 +145,7 @@ impl Fleet {
     pub(super) fn other_key(&self, target: &Target) -> Option<u64> {
         let has_name = matches!(target.name, Name::Given(_) | Name::Alias(_));
         (has_name && target.origin == Origin::Listed).then(|| {
-            let name = self
-                .plain_name(target)
-                .map_or_else(|| full_name(target), str::to_owned);
+            let name = self.plain_name(target).map_or_else(|| full_name(target), str::to_owned);
             let id = TargetId {
                 group: self.group_of(target).name.clone(),
                 target: name.as_str().into(),
@@ -167,12 +157,8 @@ impl Fleet {
     /// Finds a target as a user writes it. Both `gw` and `gw@192.0.2.1` keep their meaning while
     /// namesakes come and go. Stored ids need [`Self::find`], which is exact.
     pub fn find_written(&self, id: &TargetId) -> Option<TargetIndex> {
-        let find = |target: &str| {
-            self.find(&TargetId {
-                group: id.group.clone(),
-                target: target.into(),
-            })
-        };
+        let find =
+            |target: &str| self.find(&TargetId { group: id.group.clone(), target: target.into() });
         let exact_or_first = self.find(id).or_else(|| find(self.holder_of(id)?));
         exact_or_first.or_else(|| {
             let index = find(id.target.rsplit_once('@')?.0)?;
@@ -182,18 +168,14 @@ impl Fleet {
 
     /// Returns the id of the target that a user means, or else the id as it is written.
     pub fn canonical_id(&self, written: TargetId) -> TargetId {
-        let target = self
-            .find_written(&written)
-            .and_then(|index| self.target(index));
+        let target = self.find_written(&written).and_then(|index| self.target(index));
         target.map_or(written, |target| self.id_of(target))
     }
 
     /// Returns the targets to rename, by name and in the order of the lists.
     fn namesakes(&self) -> Vec<Vec<TargetIndex>> {
         let key = |target: &Target| hash(&self.identity(target));
-        let named = self
-            .iter()
-            .filter(|(_, target)| target.name.text().is_some());
+        let named = self.iter().filter(|(_, target)| target.name.text().is_some());
         let numbers = Numbers::new(named.map(|(index, target)| (key(target), index.0)));
         let entry = |number| Some((TargetIndex(number), self.target(TargetIndex(number))?));
         let may_be_renamed = |target: &Target| {
@@ -206,9 +188,7 @@ impl Fleet {
                 continue;
             }
             let alike = numbers.get(key(target)).filter_map(entry);
-            let all: Vec<_> = alike
-                .filter(|(_, other)| self.identity(other) == identity)
-                .collect();
+            let all: Vec<_> = alike.filter(|(_, other)| self.identity(other) == identity).collect();
             let endpoint = target.endpoint();
             if all.iter().all(|(_, other)| may_be_renamed(other))
                 && all.iter().any(|(_, other)| other.endpoint() != endpoint)

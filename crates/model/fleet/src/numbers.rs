@@ -36,10 +36,7 @@ impl Numbers {
 
     /// Returns the numbers that share their key with a lower number, in order.
     pub(super) fn repeated(&self) -> Vec<u32> {
-        let pairs = self
-            .0
-            .windows(2)
-            .filter(|pairs| pairs[0] >> 32 == pairs[1] >> 32);
+        let pairs = self.0.windows(2).filter(|pairs| pairs[0] >> 32 == pairs[1] >> 32);
         let mut numbers: Vec<_> = pairs.map(|pairs| pairs[1] as u32).collect();
         numbers.sort_unstable();
         numbers
@@ -50,9 +47,7 @@ impl Numbers {
         let key = u64::from(key);
         let first = self.0.partition_point(|&pair| pair >> 32 < key);
         let pairs = self.0[first..].iter();
-        pairs
-            .take_while(move |&&pair| pair >> 32 == key)
-            .map(|&pair| pair as u32)
+        pairs.take_while(move |&&pair| pair >> 32 == key).map(|&pair| pair as u32)
     }
 }
 

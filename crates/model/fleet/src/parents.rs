@@ -64,13 +64,8 @@ impl Fleet {
     /// Returns the parents of a class's targets, with `None` for each parent that is not in the fleet.
     pub fn parents(&self, class: ClassIndex) -> &[Option<TargetIndex>] {
         let parents = self.index.parents.get_or_init(|| {
-            let find = |class: &Class| {
-                class
-                    .parents
-                    .iter()
-                    .map(|id| self.find_parent(id))
-                    .collect()
-            };
+            let find =
+                |class: &Class| class.parents.iter().map(|id| self.find_parent(id)).collect();
             let found: Vec<Parents> = self.classes.iter().map(find).collect();
             let classes = (0..found.len()).map(|class| ClassIndex(class as u16));
             let parents = classes.map(|class| {
@@ -168,10 +163,7 @@ mod tests {
 
     #[test]
     fn target_is_never_its_own_parent() {
-        let id = |target: &str| TargetId {
-            group: "g".into(),
-            target: target.into(),
-        };
+        let id = |target: &str| TargetId { group: "g".into(), target: target.into() };
         // The parent of each class, which has one target each: two in a ring, one behind it, one without.
         let parents = [Some("1"), Some("0"), Some("1"), None, Some("gone")];
         let class = |parent: Option<&str>| Class {

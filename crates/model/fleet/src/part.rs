@@ -53,10 +53,7 @@ impl Part {
         }
         whole.create_index();
         let whole = Arc::new(whole);
-        Arc::new(Self {
-            whole,
-            ..(*self).clone()
-        })
+        Arc::new(Self { whole, ..(*self).clone() })
     }
 
     /// Returns whether the host with this identity or this address belongs to another shard.
@@ -73,9 +70,8 @@ impl Fleet {
         mut key: impl FnMut(TargetIndex, &Target) -> u64,
     ) -> Vec<(Arc<str>, GroupDigest)> {
         let groups = self.groups.iter();
-        let mut groups: Vec<_> = groups
-            .map(|group| (group.name.clone(), GroupDigest::default()))
-            .collect();
+        let mut groups: Vec<_> =
+            groups.map(|group| (group.name.clone(), GroupDigest::default())).collect();
         for (number, target) in self.iter() {
             let group = self.class_of(target).group as usize;
             groups[group].1.add(key(number, target));
@@ -120,11 +116,7 @@ impl Fleet {
             let key = self.key_of(target);
             is_own[number.get()] = share.has(key);
             let by_group = share.of_group(&self.group_of(target).name);
-            extra.extend(
-                by_group
-                    .is_some_and(|by| by.has(share.member, key))
-                    .then_some(number),
-            );
+            extra.extend(by_group.is_some_and(|by| by.has(share.member, key)).then_some(number));
             key
         });
         self.extend_shard(&mut is_own, extra);
@@ -137,20 +129,13 @@ impl Fleet {
         let mut elsewhere = Vec::new();
         for (_, target) in others {
             elsewhere.push(identity(&target.host()));
-            elsewhere.extend(
-                self.addresses_of(target)
-                    .map(|ip| identity(&ip.to_string())),
-            );
+            elsewhere.extend(self.addresses_of(target).map(|ip| identity(&ip.to_string())));
         }
         elsewhere.sort_unstable();
         elsewhere.dedup();
         let mut fleet = self.unnumbered(own.into_iter().map(|(_, target)| target.clone()));
-        fleet.part = Some(Arc::new(Part {
-            share,
-            whole: self,
-            groups,
-            elsewhere: elsewhere.into(),
-        }));
+        fleet.part =
+            Some(Arc::new(Part { share, whole: self, groups, elsewhere: elsewhere.into() }));
         fleet
     }
 }
@@ -173,21 +158,14 @@ mod tests {
     fn whole(hosts: &HashSet<u8>, old: &Fleet) -> Arc<Fleet> {
         let service = ExpectedService {
             name: "app".into(),
-            policy: SessionPolicy {
-                timeout: 0,
-                interval: 0,
-                critical_after: 2,
-            },
+            policy: SessionPolicy { timeout: 0, interval: 0, critical_after: 2 },
         };
         let target = |host: &u8| Target {
             name: Name::Given(format!("host-{host}").into()),
             ..Target::default()
         };
         let fleet = Fleet {
-            classes: vec![Class {
-                services: [service].into(),
-                ..Class::default()
-            }],
+            classes: vec![Class { services: [service].into(), ..Class::default() }],
             ..Fleet::of_group("web", hosts.iter().map(target).map(Some).collect())
         };
         Arc::new(fleet.succeed(old, &[]))
@@ -197,10 +175,7 @@ mod tests {
     fn parts(whole: &Arc<Fleet>) -> [Fleet; 3] {
         let members = [1, 2, 3].map(|monitor| member(monitor << 8, 1));
         members.map(|member| {
-            let by = Assignment {
-                observers: 1,
-                members: members.into(),
-            };
+            let by = Assignment { observers: 1, members: members.into() };
             let share = TargetShare::new(member, vec![by]);
             whole.clone().take_part(share.into(), &mut Vec::new())
         })

@@ -62,9 +62,7 @@ impl Fleet {
             next.targets[removed.number?] = None;
         }
         // A replacement usually has the labels of the host that it replaces.
-        let old = touched
-            .values()
-            .filter_map(|one| self.targets[one.number?].as_ref());
+        let old = touched.values().filter_map(|one| self.targets[one.number?].as_ref());
         let old = old.filter_map(|target| Some((self.label_set(target)?, target.labels)));
         let no_labels = LabelSet::default();
         let mut sets: HashMap<_, _> = old.chain([(&no_labels, 0)]).collect();
@@ -76,10 +74,7 @@ impl Fleet {
                 next.labels.push(set.clone());
                 next.labels.len() as u32
             });
-            let target = Some(Target {
-                labels,
-                ..target.clone()
-            });
+            let target = Some(Target { labels, ..target.clone() });
             if self.targets.get(number) != Some(&target) {
                 next.targets.set(number, target);
             }
@@ -107,10 +102,7 @@ impl Fleet {
     ) -> Option<HashMap<(u32, Identity<'a>), Touched>> {
         let mut touched: HashMap<_, Touched> = HashMap::default();
         for target in &patch.removed {
-            touched
-                .entry(patch.identity(target))
-                .or_default()
-                .is_removed = true;
+            touched.entry(patch.identity(target)).or_default().is_removed = true;
         }
         for (target, _) in &patch.added {
             let one = touched.entry(patch.identity(target)).or_default();
@@ -154,10 +146,7 @@ mod tests {
             // A reload replaces the list, and its host arrives afterwards.
             let mut configured = Fleet::of_group("g", Vec::new());
             fleet = configured.clone().succeed(&fleet, &[]);
-            let class = Class {
-                interval: Duration::from_millis(round),
-                ..Class::default()
-            };
+            let class = Class { interval: Duration::from_millis(round), ..Class::default() };
             let host = |class: usize| Target {
                 address: Some(([192, 0, 2, 1], 4862).into()),
                 class: ClassIndex(class as u16),

@@ -91,13 +91,10 @@ impl Pattern {
         let config = thompson::Config::new()
             .which_captures(WhichCaptures::None)
             .nfa_size_limit(Some(memory));
-        let nfa = thompson::Compiler::new()
-            .configure(config)
-            .build_from_hir(&syntax);
+        let nfa = thompson::Compiler::new().configure(config).build_from_hir(&syntax);
         let nfa = nfa.map_err(|_| PatternError::TooLarge(text.into(), memory >> 10))?;
-        let config = DFA::config()
-            .cache_capacity(MAX_CACHE / patterns)
-            .skip_cache_capacity_check(true);
+        let config =
+            DFA::config().cache_capacity(MAX_CACHE / patterns).skip_cache_capacity_check(true);
         let dfa = DFA::builder().configure(config).build_from_nfa(nfa);
         let prefixes = Extractor::new().extract(&syntax);
         let prefixes = prefixes.literals().map(|literals| {
@@ -114,12 +111,7 @@ impl Pattern {
 
     /// Returns whether a value matches; `None` once the work is used up.
     pub fn matches(&self, value: &str, progress: &mut Progress) -> Option<bool> {
-        let Progress {
-            cache,
-            sizes,
-            largest_state,
-            work,
-        } = progress;
+        let Progress { cache, sizes, largest_state, work } = progress;
         if *work > self.max_work {
             return None;
         }
@@ -171,11 +163,7 @@ fn parse(text: &str, max_folded_classes: usize) -> Result<Hir, PatternError> {
     let tree = tree.map_err(|error| invalid(text, error.kind()))?;
     let Ok(folded) = ast::visit(&tree, FoldedClasses::default());
     if folded > max_folded_classes {
-        return Err(PatternError::FoldedClasses(
-            text.into(),
-            folded,
-            max_folded_classes,
-        ));
+        return Err(PatternError::FoldedClasses(text.into(), folded, max_folded_classes));
     }
     let syntax = Translator::new().translate(&anchored, &tree);
     syntax.map_err(|error| invalid(text, error.kind()))

@@ -79,10 +79,7 @@ pub fn try_relabel(rules: &[RelabelRule], labels: &mut Labels) -> Result<bool, L
     let mut bytes = size(labels);
     let most_bytes = MAX_BYTES.max(MAX_GROWTH * bytes);
     for (index, rule) in rules.iter().enumerate() {
-        let too_large = LabelsTooLarge {
-            rule: index,
-            most_bytes,
-        };
+        let too_large = LabelsTooLarge { rule: index, most_bytes };
         // A single rule could use up the memory before its result is measured. The margin allows for the rough estimate.
         if bytes.saturating_mul(rule.most_copies()) > 1000 * most_bytes {
             return Err(too_large);
@@ -99,19 +96,13 @@ pub fn try_relabel(rules: &[RelabelRule], labels: &mut Labels) -> Result<bool, L
 }
 
 fn size(labels: &Labels) -> usize {
-    labels
-        .iter()
-        .map(|(name, value)| name.len() + value.len())
-        .sum()
+    labels.iter().map(|(name, value)| name.len() + value.len()).sum()
 }
 
 impl RelabelRule {
     /// Returns the maximum number of copies that the rule can make of one value.
     fn most_copies(&self) -> usize {
-        let references = self
-            .replacement
-            .matches('$')
-            .chain(self.target_label.matches('$'));
+        let references = self.replacement.matches('$').chain(self.target_label.matches('$'));
         self.source_labels.len().max(1) * references.count().max(1)
     }
 

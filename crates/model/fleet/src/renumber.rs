@@ -19,10 +19,7 @@ const NEAR: usize = 16;
 /// Gives the targets, groups and classes of `new` the numbers that they have in `old`. Services are numbered later. Numbers that only
 /// `old` uses stay free until the next reload, so that a late pong cannot be credited to another target.
 pub(super) fn renumber(new: Fleet, old: &Fleet) -> Fleet {
-    let gone = |group: &Group| Group {
-        gone: true,
-        ..group.clone()
-    };
+    let gone = |group: &Group| Group { gone: true, ..group.clone() };
     let mut fleet = Fleet {
         version: old.version + 1,
         groups: old.groups.iter().map(gone).collect(),
@@ -36,15 +33,16 @@ pub(super) fn renumber(new: Fleet, old: &Fleet) -> Fleet {
         ..Fleet::default()
     };
     let group_numbers = place_groups(&mut fleet.groups, new.groups, old);
-    let classes = new.classes.into_iter().map(|class| Class {
-        group: group_numbers[class.group as usize],
-        ..class
-    });
+    let classes = new
+        .classes
+        .into_iter()
+        .map(|class| Class { group: group_numbers[class.group as usize], ..class });
     let class_numbers = place_classes(&mut fleet.classes, classes, old);
-    let targets = new.targets.into_items().flatten().map(|target| Target {
-        class: class_numbers[target.class.get()],
-        ..target
-    });
+    let targets = new
+        .targets
+        .into_items()
+        .flatten()
+        .map(|target| Target { class: class_numbers[target.class.get()], ..target });
     fleet.targets = place_targets(targets, &fleet.classes, old);
     fleet
 }
@@ -69,9 +67,8 @@ fn place_targets(
         // Most targets keep their order, so look just after the previous match first.
         let mut near = next..old.targets.len().min(next + NEAR);
         let is_known = |known: &Target| old.identity(known) == who;
-        let number = near
-            .find(|&number| old.targets[number].as_ref().is_some_and(is_known))
-            .or_else(|| {
+        let number =
+            near.find(|&number| old.targets[number].as_ref().is_some_and(is_known)).or_else(|| {
                 let mut alike = numbers.get(hash(&who)).map(|number| number as usize);
                 alike.find(|&number| old.targets[number].as_ref().is_some_and(is_known))
             });
@@ -105,9 +102,7 @@ impl Fleet {
         share_list: impl Fn(TargetIndex, TargetIndex) -> bool,
     ) -> Vec<(TargetIndex, String)> {
         let fleet = &*self;
-        let keys = fleet
-            .iter()
-            .map(|(index, target)| (hash(&fleet.identity(target)), index.0));
+        let keys = fleet.iter().map(|(index, target)| (hash(&fleet.identity(target)), index.0));
         let numbers = Numbers::new(keys);
         let mut repeated = Vec::new();
         let mut problems = Vec::new();
@@ -117,9 +112,7 @@ impl Fleet {
         let identities = candidates.map(|(_, target)| fleet.identity(target));
         for who in identities.filter(|&who| seen.insert(who)) {
             let alike = numbers.get(hash(&who)).filter_map(entry);
-            let mut all: Vec<_> = alike
-                .filter(|(_, other)| fleet.identity(other) == who)
-                .collect();
+            let mut all: Vec<_> = alike.filter(|(_, other)| fleet.identity(other) == who).collect();
             all.sort_by_cached_key(|(_, target)| holders.claim(fleet, target));
             let (kept, holder) = all[0];
             for &(index, target) in &all[1..] {
@@ -140,9 +133,7 @@ impl Fleet {
             }
         }
         problems.sort_unstable();
-        let dropped = repeated
-            .iter()
-            .filter_map(|index| self.targets[index.get()].take());
+        let dropped = repeated.iter().filter_map(|index| self.targets[index.get()].take());
         let mut hashes: BTreeSet<_> = dropped.map(|target| hash(&Identity::of(&target))).collect();
         hashes.extend(self.patch_limits.repeated.iter());
         self.patch_limits.repeated = hashes.into_iter().collect();
@@ -229,11 +220,7 @@ mod tests {
             });
             fleet.targets.extend(hosts.iter().map(|&host| {
                 let address = Some(([192, 0, 2, host], 4862).into());
-                Some(Target {
-                    address,
-                    class: ClassIndex(number as u16),
-                    ..Target::default()
-                })
+                Some(Target { address, class: ClassIndex(number as u16), ..Target::default() })
             }));
         }
         fleet
@@ -256,20 +243,13 @@ mod tests {
     #[test]
     fn remaining_target_keeps_its_number() {
         let old = fleet(&[("a", 5, &[1, 2, 3]), ("b", 1, &[1, 9])]);
-        let new = renumber(
-            fleet(&[("c", 5, &[1]), ("b", 2, &[9]), ("a", 5, &[4, 3, 1])]),
-            &old,
-        );
+        let new = renumber(fleet(&[("c", 5, &[1]), ("b", 2, &[9]), ("a", 5, &[4, 3, 1])]), &old);
         let (before, after) = (numbers(&old), numbers(&new));
         for who in [("a", "192.0.2.1"), ("a", "192.0.2.3"), ("b", "192.0.2.9")] {
             let who = (who.0.to_string(), who.1.to_string());
             assert_eq!(before[&who].0, after[&who].0, "{who:?}");
         }
-        assert_eq!(
-            after[&("b".into(), "192.0.2.9".into())].1,
-            2,
-            "with its new interval"
-        );
+        assert_eq!(after[&("b".into(), "192.0.2.9".into())].1, 2, "with its new interval");
         assert_eq!(new.len(), 5);
         assert!(!new.groups[0].gone && !new.groups[1].gone && !new.groups[2].gone);
     }

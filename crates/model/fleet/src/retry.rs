@@ -59,21 +59,14 @@ impl Class {
     /// Returns the retries for a target that has recently lost this fraction of its pings.
     pub fn retry_plan(&self, loss: f64) -> RetryPlan {
         // Devices often limit their ICMP and STAMP replies. That looks like loss, and more pings would not help.
-        let measured = if self.probe == Probe::Heartprobe {
-            loss + MARGIN
-        } else {
-            0.0
-        };
+        let measured = if self.probe == Probe::Heartprobe { loss + MARGIN } else { 0.0 };
         let needed = (DOUBT.ln() / measured.clamp(ASSUMED_LOSS, WORST_LOSS).ln()).ceil() as u32;
         let wanted = needed.saturating_sub(self.policy.dead_after);
         let window = self.retry_window();
         let fit = window.saturating_mul(MAX_IN_FLIGHT) / (self.timeout.as_nanos() as u64).max(1);
         let count = u64::from(wanted).min(fit);
         match window.checked_div(count) {
-            Some(spacing) if self.retries => RetryPlan {
-                count: count as u32,
-                spacing,
-            },
+            Some(spacing) if self.retries => RetryPlan { count: count as u32, spacing },
             _ => RetryPlan::default(),
         }
     }
@@ -179,14 +172,10 @@ impl RetryBudget {
             RetryNeed::Spare => 1.0 - 3.0 * EARLY_FRACTION,
             RetryNeed::Early if self.spent_early >= depth * EARLY_FRACTION => return false,
             RetryNeed::Early => 1.0,
-            RetryNeed::Urgent {
-                has_live_subnet: true,
-                unused,
-                ..
-            } => 2.0 + unused,
-            RetryNeed::Urgent {
-                is_lossy, unused, ..
-            } => 1.0 + f64::from(is_lossy).midpoint(unused),
+            RetryNeed::Urgent { has_live_subnet: true, unused, .. } => 2.0 + unused,
+            RetryNeed::Urgent { is_lossy, unused, .. } => {
+                1.0 + f64::from(is_lossy).midpoint(unused)
+            }
         };
         let is_allowed = self.spent < depth * thirds / 3.0;
         self.spent += f64::from(is_allowed);
@@ -207,28 +196,20 @@ mod tests {
         let plans = [0.0, 0.1, 0.3, 0.5, 0.8].map(|loss| class.retry_plan(loss));
         assert_eq!(plans.map(|plan| plan.count), [10, 10, 17, 33, 92]);
         for plan in plans {
-            assert_eq!(
-                (u64::from(plan.count) * plan.spacing).div_ceil(1_000),
-                9_750_000
-            );
+            assert_eq!((u64::from(plan.count) * plan.spacing).div_ceil(1_000), 9_750_000);
         }
     }
 
     #[test]
     fn icmp_targets_get_about_one_retry_a_second_whatever_they_lose() {
-        let class = Class {
-            probe: Probe::Icmp,
-            ..Class::default()
-        };
+        let class = Class { probe: Probe::Icmp, ..Class::default() };
         assert_eq!(class.retry_plan(0.8).spacing, 975_000_000);
     }
 
     #[test]
     fn retries_never_overrun_the_window_of_a_row() {
-        let class = Class {
-            confirm_interval: Some(Duration::from_millis(100)),
-            ..Class::default()
-        };
+        let class =
+            Class { confirm_interval: Some(Duration::from_millis(100)), ..Class::default() };
         let plan = class.retry_plan(0.8);
         assert_eq!(plan.count, 20);
         assert!(plan.spacing * MAX_IN_FLIGHT >= 1_000_000_000);
@@ -236,10 +217,7 @@ mod tests {
 
     #[test]
     fn no_retries_when_disabled_or_unneeded() {
-        let mut class = Class {
-            retries: false,
-            ..Class::default()
-        };
+        let mut class = Class { retries: false, ..Class::default() };
         assert_eq!(class.retry_plan(0.5).count, 0);
         // One in 58 days at 1 %.
         assert_eq!((365.0 / class.false_deaths_a_year(0.01)) as u32, 58);
@@ -257,13 +235,8 @@ mod tests {
                 is_lossy,
                 unused,
             };
-            [
-                RetryNeed::Early,
-                urgent(false, 0.5),
-                urgent(false, 1.0),
-                urgent(true, 1.0),
-            ]
-            .map(|need| (0..100_000).filter(|_| budget.take(need)).count())
+            [RetryNeed::Early, urgent(false, 0.5), urgent(false, 1.0), urgent(true, 1.0)]
+                .map(|need| (0..100_000).filter(|_| budget.take(need)).count())
         };
         assert_eq!(spend(10.0, 1), [10, 11, 4, 25]);
         assert_eq!(spend(10.0, 1), [0; 4]);
@@ -273,11 +246,7 @@ mod tests {
     #[test]
     fn probers_share_the_floor() {
         let mut budget = RetryBudget::default();
-        let need = RetryNeed::Urgent {
-            has_live_subnet: true,
-            is_lossy: true,
-            unused: 1.0,
-        };
+        let need = RetryNeed::Urgent { has_live_subnet: true, is_lossy: true, unused: 1.0 };
         let granted = [1, 2].map(|seconds| {
             budget.refill(10.0, 5, Moment(seconds * 1_000_000_000));
             (0..100).filter(|_| budget.take(need)).count()

@@ -48,18 +48,16 @@ impl<'a> TargetSearch<'a> {
             (selector.conditions.iter()).partition(|condition| condition.is_negated);
         let mut found = including.is_empty().then(|| self.all().clone());
         for condition in including.into_iter().chain(excluding) {
-            found = Some(
-                match (self.having(&condition.name, &condition.value), found) {
-                    (Ok(having), None) => having.clone(),
-                    (Ok(having), Some(found)) if condition.is_negated => found.difference(having),
-                    (Ok(having), Some(found)) => found.intersection(having),
-                    (Err(error), _) => {
-                        let error = error.clone();
-                        self.errors.push(error);
-                        return TargetSet::default();
-                    }
-                },
-            );
+            found = Some(match (self.having(&condition.name, &condition.value), found) {
+                (Ok(having), None) => having.clone(),
+                (Ok(having), Some(found)) if condition.is_negated => found.difference(having),
+                (Ok(having), Some(found)) => found.intersection(having),
+                (Err(error), _) => {
+                    let error = error.clone();
+                    self.errors.push(error);
+                    return TargetSet::default();
+                }
+            });
         }
         found.unwrap_or_default()
     }
@@ -97,15 +95,12 @@ impl<'a> TargetSearch<'a> {
 
     /// Returns the targets with these [keys](Fleet::key_of).
     pub fn with_keys(&self, keys: &[u64]) -> TargetSet {
-        let found = keys
-            .iter()
-            .filter_map(|&key| self.fleet.find_written_key(key));
+        let found = keys.iter().filter_map(|&key| self.fleet.find_written_key(key));
         found.map(|index| index.0).collect()
     }
 
     fn all(&mut self) -> &TargetSet {
-        self.all
-            .get_or_insert_with(|| self.fleet.iter().map(|(index, _)| index.0).collect())
+        self.all.get_or_insert_with(|| self.fleet.iter().map(|(index, _)| index.0).collect())
     }
 
     fn having(&mut self, name: &str, value: &MatchedValue) -> &Result<TargetSet, TooCostly> {
@@ -160,33 +155,26 @@ impl<'a> TargetSearch<'a> {
         for prefix in prefixes {
             let mut rest =
                 &column[column.partition_point(|(value, _)| value.as_bytes() < prefix)..];
-            while let Some((value, _)) = rest
-                .first()
-                .filter(|(value, _)| value.as_bytes().starts_with(prefix))
+            while let Some((value, _)) =
+                rest.first().filter(|(value, _)| value.as_bytes().starts_with(prefix))
             {
                 let is_unique = rest.get(1).is_none_or(|(next, _)| next != value);
-                let count = if is_unique {
-                    1
-                } else {
-                    rest.partition_point(|(other, _)| other == value)
-                };
+                let count =
+                    if is_unique { 1 } else { rest.partition_point(|(other, _)| other == value) };
                 if wanted.matches(value, &mut progress) == Some(true) {
                     found.extend(rest[..count].iter().map(|&(_, index)| index));
                 }
                 rest = &rest[count..];
             }
         }
-        wanted
-            .check(&progress)
-            .map(|()| found.into_iter().collect())
+        wanted.check(&progress).map(|()| found.into_iter().collect())
     }
 
     fn inside(&mut self, network: IpNet) -> TargetSet {
         let fleet = self.fleet;
         let addresses = self.addresses.get_or_insert_with(|| {
-            let unlabelled = fleet
-                .iter()
-                .filter(|(_, target)| fleet.label_of(target, NETWORK).is_none());
+            let unlabelled =
+                fleet.iter().filter(|(_, target)| fleet.label_of(target, NETWORK).is_none());
             let mut addresses: Vec<_> = unlabelled
                 .filter_map(|(index, target)| Some((target.address?.ip(), index.0)))
                 .collect();
@@ -194,9 +182,7 @@ impl<'a> TargetSearch<'a> {
             addresses
         });
         let rest = addresses[addresses.partition_point(|(ip, _)| *ip < network.network())..].iter();
-        rest.take_while(|(ip, _)| network.contains(ip))
-            .map(|&(_, index)| index)
-            .collect()
+        rest.take_while(|(ip, _)| network.contains(ip)).map(|&(_, index)| index).collect()
     }
 }
 
@@ -223,10 +209,7 @@ mod tests {
             })
         };
         let targets = (0..60).map(target).collect();
-        Fleet {
-            labels: labels.into_sets(),
-            ..Fleet::of_group("web", targets)
-        }
+        Fleet { labels: labels.into_sets(), ..Fleet::of_group("web", targets) }
     }
 
     #[test]

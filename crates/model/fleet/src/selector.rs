@@ -77,9 +77,7 @@ impl Condition<'_> {
 /// Reads one or more conditions.
 pub fn parse(text: &str) -> Result<Vec<Condition<'_>>, SelectorError> {
     let text = text.trim();
-    let in_braces = text
-        .strip_prefix('{')
-        .and_then(|text| text.strip_suffix('}'));
+    let in_braces = text.strip_prefix('{').and_then(|text| text.strip_suffix('}'));
     let mut rest = in_braces.unwrap_or(text);
     let mut conditions = Vec::new();
     while conditions.is_empty() || !rest.trim_start().is_empty() {
@@ -88,11 +86,7 @@ pub fn parse(text: &str) -> Result<Vec<Condition<'_>>, SelectorError> {
             return Err(SelectorError::NoCondition(rest.into()));
         };
         let (value, after) = split_value(&rest[head.len()..])?;
-        conditions.push(Condition {
-            name,
-            operator,
-            value,
-        });
+        conditions.push(Condition { name, operator, value });
         rest = after;
     }
     Ok(conditions)
@@ -139,9 +133,7 @@ mod tests {
 
     fn read(text: &str) -> Vec<String> {
         let conditions = parse(text).unwrap().into_iter();
-        conditions
-            .map(|one| format!("{} {} {}", one.name, one.operator, one.value))
-            .collect()
+        conditions.map(|one| format!("{} {} {}", one.name, one.operator, one.value)).collect()
     }
 
     #[test]

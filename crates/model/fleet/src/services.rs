@@ -18,11 +18,7 @@ use super::{Class, Fleet, Group, Name, Origin, Target, renumber::renumber};
 pub const AUTO_GROUP: &str = "auto";
 
 /// The policy of adopted services, which uses the timeout that the sender asks for.
-const AS_ASKED: SessionPolicy = SessionPolicy {
-    timeout: 0,
-    interval: 0,
-    critical_after: 2,
-};
+const AS_ASKED: SessionPolicy = SessionPolicy { timeout: 0, interval: 0, critical_after: 2 };
 
 /// The addresses from which the beats of a target's services count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -63,11 +59,7 @@ impl Service {
         policy: SessionPolicy,
     ) -> Self {
         let expected = Arc::new(ExpectedService { name, policy });
-        Self {
-            target,
-            identity,
-            expected,
-        }
+        Self { target, identity, expected }
     }
 }
 
@@ -108,9 +100,7 @@ impl Fleet {
     /// Returns how many services the classes of its targets list.
     pub fn expected_services(&self) -> usize {
         let targets = self.targets.iter().flatten();
-        targets
-            .map(|target| self.class_of(target).services.len())
-            .sum()
+        targets.map(|target| self.class_of(target).services.len()).sum()
     }
 
     /// Returns the target of a service.
@@ -130,21 +120,13 @@ impl Fleet {
         if missing.is_empty() {
             return;
         }
-        let configured = self
-            .groups
-            .iter()
-            .position(|group| &*group.name == AUTO_GROUP);
+        let configured = self.groups.iter().position(|group| &*group.name == AUTO_GROUP);
         let group = configured.unwrap_or_else(|| {
             self.groups.push(Group::named(AUTO_GROUP));
             self.groups.len() - 1
         }) as u32;
         let class = ClassIndex(self.classes.len() as u16);
-        self.classes.push(Class {
-            group,
-            witnesses: 0,
-            pinged: false,
-            ..Class::default()
-        });
+        self.classes.push(Class { group, witnesses: 0, pinged: false, ..Class::default() });
         let mut known = HashSet::new();
         missing.retain(|one| known.insert(one.identity[0]));
         let host = |one: &Adopted| Target {
@@ -153,8 +135,7 @@ impl Fleet {
             origin: Origin::Adopted,
             ..Target::default()
         };
-        self.targets
-            .extend(missing.iter().map(|one| Some(host(one))));
+        self.targets.extend(missing.iter().map(|one| Some(host(one))));
     }
 
     /// Collects configured and adopted services, each name once for each target, and gives them the numbers that they have in
@@ -189,10 +170,7 @@ impl Fleet {
             // Most services follow each other as before.
             let is_same = |known: &Service| key(known) == key(&service);
             let guess = old.service(next).is_some_and(is_same).then_some(next);
-            let search = || {
-                old.services_of(service.target)
-                    .find(|(_, earlier)| is_same(earlier))
-            };
+            let search = || old.services_of(service.target).find(|(_, earlier)| is_same(earlier));
             match guess.or_else(|| Some(search()?.0)) {
                 Some(index) => {
                     self.services[index.get()] = Some(service);
@@ -213,17 +191,12 @@ impl Fleet {
     /// Keeps only one target for each service of a host, because beats cannot distinguish targets of the same host. Duplicates arise
     /// when discovery lists a host that another group already has. Namesakes keep their services.
     fn drop_duplicates(&self, services: &mut Vec<Service>) {
-        if self
-            .iter()
-            .all(|(_, target)| target.origin != Origin::Listed)
-        {
+        if self.iter().all(|(_, target)| target.origin != Origin::Listed) {
             return;
         }
         // Sorting takes less time and memory than a map of all identities.
-        let mut all: Vec<_> = services
-            .iter()
-            .map(|service| (service.identity, service.target))
-            .collect();
+        let mut all: Vec<_> =
+            services.iter().map(|service| (service.identity, service.target)).collect();
         all.sort_unstable();
         all.dedup();
         let runs = all.chunk_by(|one, next| one.0 == next.0);
@@ -247,19 +220,16 @@ impl Fleet {
         }
         let hosts = HostLookup::of(self);
         let key = |target: TargetIndex, identity: [u64; 2]| (target, identity[1]);
-        let mut known: HashSet<_> = services
-            .iter()
-            .map(|service| key(service.target, service.identity))
-            .collect();
+        let mut known: HashSet<_> =
+            services.iter().map(|service| key(service.target, service.identity)).collect();
         // The service may have been configured meanwhile, on another target of the same host.
         let mut identities: HashSet<_> = services.iter().map(|service| service.identity).collect();
         // Beats carry only a hash of the service's name. Recover the name if it is configured for any other target.
         let classes: HashSet<ClassIndex> = self.iter().map(|(_, target)| target.class).collect();
         let classes = classes.iter().map(|&class| &self.classes[class.get()]);
         let expected_services = classes.flat_map(|class| class.services.iter());
-        let names: HashMap<u64, &Arc<str>> = expected_services
-            .map(|expected| (identity(&expected.name), &expected.name))
-            .collect();
+        let names: HashMap<u64, &Arc<str>> =
+            expected_services.map(|expected| (identity(&expected.name), &expected.name)).collect();
         for one in adopted {
             // Otherwise any host could give a target a service that never beats, and so fails.
             let may_send = |host: &Target| {
@@ -273,10 +243,9 @@ impl Fleet {
             if !identities.insert(one.identity) || !known.insert(key(target, one.identity)) {
                 continue;
             }
-            let name = names.get(&one.identity[1]).map_or_else(
-                || format!("{:016x}", one.identity[1]).into(),
-                |&name| name.clone(),
-            );
+            let name = names
+                .get(&one.identity[1])
+                .map_or_else(|| format!("{:016x}", one.identity[1]).into(), |&name| name.clone());
             services.push(Service::new(target, name, one.identity, AS_ASKED));
         }
     }
@@ -307,28 +276,16 @@ impl HostLookup {
         for (index, target) in fleet.iter() {
             let name = target.host();
             let is_auto = &*fleet.group_of(target).name == AUTO_GROUP;
-            let id = u64::from_str_radix(&name, 16)
-                .ok()
-                .filter(|_| is_auto && name.len() == 16);
+            let id = u64::from_str_radix(&name, 16).ok().filter(|_| is_auto && name.len() == 16);
             names
                 .entry(id.unwrap_or_else(|| identity(&name)))
                 .and_modify(|known| choose(known, index))
                 .or_insert(index);
             if let Some(at) = target.address {
-                addresses
-                    .entry(at.ip())
-                    .and_modify(|known| choose(known, index))
-                    .or_insert(index);
+                addresses.entry(at.ip()).and_modify(|known| choose(known, index)).or_insert(index);
             }
-            for &ip in fleet
-                .address_set(target)
-                .into_iter()
-                .flat_map(|set| set.iter())
-            {
-                by_dns
-                    .entry(ip)
-                    .and_modify(|known| choose(known, index))
-                    .or_insert(index);
+            for &ip in fleet.address_set(target).into_iter().flat_map(|set| set.iter()) {
+                by_dns.entry(ip).and_modify(|known| choose(known, index)).or_insert(index);
             }
         }
         // A host that is probed at an address comes before a name that merely has it.
@@ -336,10 +293,7 @@ impl HostLookup {
             addresses.entry(ip).or_insert(index);
         }
         let mut located = HashMap::new();
-        for (index, target) in fleet
-            .iter()
-            .filter(|(_, target)| target.origin == Origin::Listed)
-        {
+        for (index, target) in fleet.iter().filter(|(_, target)| target.origin == Origin::Listed) {
             let Some(full) = target.name.text() else {
                 continue;
             };
@@ -357,11 +311,7 @@ impl HostLookup {
                 }
             }
         }
-        Self {
-            names,
-            addresses,
-            located,
-        }
+        Self { names, addresses, located }
     }
 
     pub(super) fn find(&self, one: &Adopted) -> Option<TargetIndex> {

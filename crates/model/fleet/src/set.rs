@@ -55,9 +55,7 @@ impl TargetSet {
 
     fn masked(&self, mask: impl Fn(u32) -> u32) -> Self {
         let words = self.words.iter().map(|&(at, bits)| (at, bits & mask(at)));
-        Self {
-            words: words.filter(|&(_, bits)| bits != 0).collect(),
-        }
+        Self { words: words.filter(|&(_, bits)| bits != 0).collect() }
     }
 
     /// Sorts the words, and joins those at the same position.

@@ -17,9 +17,8 @@ pub struct SharedAddresses(HashMap<(IpAddr, u32), Box<str>>);
 impl SharedAddresses {
     fn of(fleet: &Fleet) -> Self {
         let ip_of = |target: &Target| target.name.text().and(target.address).map(|at| at.ip());
-        let keys = fleet
-            .iter()
-            .filter_map(|(index, target)| Some((hash(&ip_of(target)?), index.0)));
+        let keys =
+            fleet.iter().filter_map(|(index, target)| Some((hash(&ip_of(target)?), index.0)));
         let numbers = Numbers::new(keys);
         let target = |number| fleet.target(TargetIndex(number));
         let mut shared = Self::default();
@@ -30,9 +29,7 @@ impl SharedAddresses {
                 && first.host() != later.host()
             {
                 let names = [first.host(), later.host()];
-                shared
-                    .0
-                    .extend(names.map(|name| ((ip, short_identity(&name)), name.into())));
+                shared.0.extend(names.map(|name| ((ip, short_identity(&name)), name.into())));
             }
         }
         shared
@@ -51,8 +48,7 @@ impl SharedAddresses {
     /// Returns whether two short identities are different hosts that are both listed at `ip`.
     pub fn are_rivals(&self, ip: IpAddr, hosts: [u32; 2]) -> bool {
         let [one, other] = hosts.map(|host| self.0.get(&(ip, host)));
-        one.zip(other)
-            .is_some_and(|(one, other)| !is_same_host(one, other))
+        one.zip(other).is_some_and(|(one, other)| !is_same_host(one, other))
     }
 }
 
@@ -78,14 +74,8 @@ mod tests {
 
     #[test]
     fn only_another_host_that_is_listed_at_the_same_address_is_a_rival() {
-        let hosts = [
-            ("db.fra", 1),
-            ("db.fra", 1),
-            ("DB", 1),
-            ("db.ams", 1),
-            ("web", 1),
-            ("standby", 2),
-        ];
+        let hosts =
+            [("db.fra", 1), ("db.fra", 1), ("DB", 1), ("db.ams", 1), ("web", 1), ("standby", 2)];
         let targets = hosts.map(|(name, last)| {
             Some(Target {
                 name: Name::Given(name.into()),
@@ -97,9 +87,7 @@ mod tests {
         let mut names = vec!["db.fra", "DB", "db.ams", "web", "standby", "unlisted"];
         names.retain(|&name| {
             let hosts = ["db.fra", name].map(short_identity);
-            fleet
-                .shared_addresses()
-                .are_rivals([192, 0, 2, 1].into(), hosts)
+            fleet.shared_addresses().are_rivals([192, 0, 2, 1].into(), hosts)
         });
         assert_eq!(names, ["db.ams", "web"]);
     }

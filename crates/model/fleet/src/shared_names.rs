@@ -55,9 +55,7 @@ impl SharedNames {
             let hosts = || targets.iter().filter_map(|&index| fleet.target(index));
             let first_name = hosts().next().and_then(Target::host_name);
             if hosts().all(|host| host.origin != Origin::Listed)
-                || targets
-                    .iter()
-                    .all(|&host| fleet.services_of(host).next().is_none())
+                || targets.iter().all(|&host| fleet.services_of(host).next().is_none())
                 || first_name.is_some() && hosts().all(|host| host.host_name() == first_name)
             {
                 continue;
@@ -98,13 +96,7 @@ impl SharedNames {
     /// Returns whether the host of this name at `source` has this service, in any shard; `None` if
     /// no such host is listed there.
     pub fn has_service_at(&self, [host, service]: [u64; 2], source: IpAddr) -> Option<bool> {
-        Some(
-            self.names
-                .get(&host)?
-                .addresses
-                .get(&source)?
-                .contains(&service),
-        )
+        Some(self.names.get(&host)?.addresses.get(&source)?.contains(&service))
     }
 
     /// Returns whether no name is shared.
@@ -144,16 +136,9 @@ impl SharedName {
             let Some(target) = fleet.target(index) else {
                 continue;
             };
-            let services = || {
-                fleet
-                    .services_of(index)
-                    .map(|(_, service)| service.identity[1])
-            };
+            let services = || fleet.services_of(index).map(|(_, service)| service.identity[1]);
             for service in services() {
-                name.targets
-                    .entry(service)
-                    .or_default()
-                    .push(fleet.key_of(target));
+                name.targets.entry(service).or_default().push(fleet.key_of(target));
             }
             for ip in fleet.addresses_of(target) {
                 name.addresses.entry(ip).or_default().extend(services());
@@ -204,9 +189,7 @@ impl Fleet {
         if self.services.is_empty() {
             return hosts;
         }
-        let named = self
-            .iter()
-            .filter(|(_, target)| target.name.text().is_some());
+        let named = self.iter().filter(|(_, target)| target.name.text().is_some());
         let numbers = Numbers::new(named.map(|(index, target)| (hash(&target.host()), index.0)));
         let name_of = |number| self.target(TargetIndex(number)).map(Target::host);
         for name in numbers.repeated().into_iter().filter_map(name_of) {
@@ -231,18 +214,11 @@ impl Fleet {
         targets.sort_by_cached_key(|&index| {
             let target = self.target(index)?;
             let is_listed = target.origin == Origin::Listed;
-            Some((
-                is_listed,
-                &self.group_of(target).name,
-                target.label().to_string(),
-            ))
+            Some((is_listed, &self.group_of(target).name, target.label().to_string()))
         });
         let (mut hosts, mut seen) = (Vec::new(), HashSet::default());
         for &index in &*targets {
-            let own = self
-                .target(index)
-                .map(|target| self.locations(target))
-                .unwrap_or_default();
+            let own = self.target(index).map(|target| self.locations(target)).unwrap_or_default();
             let is_comparable = !own.is_empty() && !seen.is_empty();
             if hosts.is_empty() || is_comparable && own.iter().all(|one| !seen.contains(one)) {
                 hosts.push(index);
@@ -255,17 +231,12 @@ impl Fleet {
     fn locations(&self, target: &Target) -> Vec<Location> {
         let name = self.locating_name(target);
         let name = name.map(|name| Location::Dns(name.trim_end_matches('.').to_ascii_lowercase()));
-        self.addresses_of(target)
-            .map(Location::Ip)
-            .chain(name)
-            .collect()
+        self.addresses_of(target).map(Location::Ip).chain(name).collect()
     }
 
     /// Returns a target's DNS name. The bare name of a host that is not pinged need not be in DNS.
     fn locating_name<'a>(&self, target: &'a Target) -> Option<&'a str> {
         let is_alias = matches!(target.name, Name::Alias(_));
-        target
-            .host_name()
-            .filter(|_| is_alias || self.class_of(target).needs_address())
+        target.host_name().filter(|_| is_alias || self.class_of(target).needs_address())
     }
 }

@@ -48,10 +48,7 @@ impl Assignment {
             return false;
         };
         let own = score(own, target);
-        let higher = self
-            .members
-            .iter()
-            .filter(|&&other| score(other, target) > own);
+        let higher = self.members.iter().filter(|&&other| score(other, target) > own);
         higher.take(self.observers.into()).count() < self.observers.into()
     }
 }
@@ -78,11 +75,7 @@ pub struct TargetShare {
 impl TargetShare {
     /// Returns the shard of a monitor whose peers have the same lists.
     pub const fn new(member: u64, by: Vec<Assignment>) -> Self {
-        Self {
-            member,
-            by,
-            by_group: BTreeMap::new(),
-        }
+        Self { member, by, by_group: BTreeMap::new() }
     }
 
     /// Returns the further assignment of a group.
@@ -115,13 +108,8 @@ mod tests {
     use super::*;
 
     fn assignment(observers: u8, members: &[usize]) -> Assignment {
-        let members = members
-            .iter()
-            .map(|&number| member(identity(&format!("mon-{number}")), 1));
-        Assignment {
-            observers,
-            members: members.collect(),
-        }
+        let members = members.iter().map(|&number| member(identity(&format!("mon-{number}")), 1));
+        Assignment { observers, members: members.collect() }
     }
 
     fn targets(count: u32) -> impl Iterator<Item = u64> {
@@ -140,10 +128,7 @@ mod tests {
                 }
             }
             let usual = 100_000 * usize::from(observers) / members;
-            assert_eq!(
-                sizes.iter().sum::<usize>(),
-                100_000 * usize::from(observers)
-            );
+            assert_eq!(sizes.iter().sum::<usize>(), 100_000 * usize::from(observers));
             for size in sizes {
                 assert!(size.abs_diff(usual) < usual / 10, "{size} of {usual}");
             }
@@ -154,10 +139,7 @@ mod tests {
     fn larger_weight_gives_a_larger_share() {
         let weights = [1, 3, 4];
         let members = weights.map(|weight| member(identity(&format!("mon-{weight}")), weight));
-        let by = Assignment {
-            observers: 1,
-            members: members.into(),
-        };
+        let by = Assignment { observers: 1, members: members.into() };
         for (&monitor, weight) in members.iter().zip(weights) {
             let share = targets(80_000).filter(|&target| by.has(monitor, target));
             let usual = 10_000 * usize::from(weight);

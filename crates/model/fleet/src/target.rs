@@ -91,9 +91,7 @@ impl Target {
     pub fn host(&self) -> Cow<'_, str> {
         let host = match &self.name {
             Name::Address => {
-                return self
-                    .address
-                    .map_or("".into(), |at| at.ip().to_string().into());
+                return self.address.map_or("".into(), |at| at.ip().to_string().into());
             }
             Name::Given(text) => match text.parse::<SocketAddr>() {
                 Ok(at) => return at.ip().to_string().into(),
@@ -125,10 +123,7 @@ impl Target {
     /// Returns what is probed, whatever its name is: a DNS name or an address, with the port only if it is not the default one.
     pub fn endpoint(&self) -> String {
         let Some(host) = self.host_name() else {
-            let unnamed = Self {
-                address: self.address,
-                ..Self::default()
-            };
+            let unnamed = Self { address: self.address, ..Self::default() };
             return unnamed.label().to_string();
         };
         let host = host.trim_end_matches('.').to_ascii_lowercase();
@@ -211,38 +206,16 @@ mod tests {
 
     #[test]
     fn target_has_label_and_address() {
-        let alias = Alias {
-            name: "db".into(),
-            host: "db-7.example.org".into(),
-            port: 4863,
-        };
+        let alias = Alias { name: "db".into(), host: "db-7.example.org".into(), port: 4863 };
         let at = |name, address: &str| Target {
             name,
             address: address.parse().ok(),
             ..Target::default()
         };
         for (target, host_name, host, label, port) in [
-            (
-                at(Name::Address, "192.0.2.1:4862"),
-                None,
-                "192.0.2.1",
-                "192.0.2.1",
-                4862,
-            ),
-            (
-                at(Name::Address, "192.0.2.1:7"),
-                None,
-                "192.0.2.1",
-                "192.0.2.1:7",
-                7,
-            ),
-            (
-                at(Name::Given("web-1".into()), "192.0.2.1:7"),
-                None,
-                "web-1",
-                "web-1",
-                7,
-            ),
+            (at(Name::Address, "192.0.2.1:4862"), None, "192.0.2.1", "192.0.2.1", 4862),
+            (at(Name::Address, "192.0.2.1:7"), None, "192.0.2.1", "192.0.2.1:7", 7),
+            (at(Name::Given("web-1".into()), "192.0.2.1:7"), None, "web-1", "web-1", 7),
             (
                 at(Name::Given("[2001:0DB8::1]:7".into()), "[2001:db8::1]:7"),
                 None,
@@ -264,13 +237,7 @@ mod tests {
                 "a.example:7",
                 7,
             ),
-            (
-                at(Name::Alias(alias.into()), ""),
-                Some("db-7.example.org"),
-                "db",
-                "db",
-                4863,
-            ),
+            (at(Name::Alias(alias.into()), ""), Some("db-7.example.org"), "db", "db", 4863),
         ] {
             assert_eq!(target.host_name(), host_name);
             assert_eq!(target.host(), host);

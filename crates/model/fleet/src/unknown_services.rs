@@ -19,10 +19,7 @@ impl UnknownServices {
     /// Returns the sender and its receiver. Up to `most` services can be queued.
     pub fn new(most: usize) -> (Self, Receiver<Adopted>) {
         let (inbox, unknown_services) = sync_channel(most);
-        let sender = Self {
-            inbox: Some(inbox),
-            adopted: Arc::default(),
-        };
+        let sender = Self { inbox: Some(inbox), adopted: Arc::default() };
         (sender, unknown_services)
     }
 

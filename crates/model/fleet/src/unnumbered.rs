@@ -12,10 +12,7 @@ impl Fleet {
     pub fn configured(&self) -> Self {
         let is_configured = |target: &&Target| target.origin == Origin::Configured;
         let targets = self.targets.iter().flatten().filter(is_configured);
-        Self {
-            index: Index::default(),
-            ..self.unnumbered(targets.cloned())
-        }
+        Self { index: Index::default(), ..self.unnumbered(targets.cloned()) }
     }
 
     /// Returns all targets without numbers.
@@ -36,12 +33,7 @@ impl Fleet {
             ..Self::default()
         };
         let mut groups = vec![None; self.groups.len()];
-        for (number, group) in self
-            .groups
-            .iter()
-            .enumerate()
-            .filter(|(_, group)| !group.gone)
-        {
+        for (number, group) in self.groups.iter().enumerate().filter(|(_, group)| !group.gone) {
             groups[number] = Some(fleet.groups.len() as u32);
             fleet.groups.push(group.clone());
         }
@@ -53,10 +45,7 @@ impl Fleet {
                 continue;
             };
             target.class = *classes.entry(target.class).or_insert_with(|| {
-                fleet.classes.push(super::Class {
-                    group,
-                    ..class.clone()
-                });
+                fleet.classes.push(super::Class { group, ..class.clone() });
                 ClassIndex(fleet.classes.len() as u16 - 1)
             });
             if let Some(index) = target.labels.checked_sub(1) {

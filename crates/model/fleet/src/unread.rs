@@ -26,11 +26,7 @@ pub struct UnreadList {
 
 impl fmt::Display for UnreadList {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "list {} of group {} has not been read yet",
-            self.source, self.group
-        )
+        write!(f, "list {} of group {} has not been read yet", self.source, self.group)
     }
 }
 
@@ -45,17 +41,14 @@ impl Fleet {
         let mut is_empty: Vec<_> = self.groups.iter().map(|group| !group.gone).collect();
         let mut left = is_empty.iter().filter(|&&is_empty| is_empty).count();
         for (_, target) in self.iter() {
-            left -= usize::from(std::mem::take(
-                &mut is_empty[self.class_of(target).group as usize],
-            ));
+            left -=
+                usize::from(std::mem::take(&mut is_empty[self.class_of(target).group as usize]));
             if left == 0 {
                 break;
             }
         }
         let groups = self.groups.iter().zip(is_empty);
-        groups
-            .filter_map(|(group, is_empty)| is_empty.then_some(&*group.name))
-            .collect()
+        groups.filter_map(|(group, is_empty)| is_empty.then_some(&*group.name)).collect()
     }
 
     /// Returns a list of this group that has not been read.

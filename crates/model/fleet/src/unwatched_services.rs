@@ -19,11 +19,7 @@ pub struct UnwatchedService {
 
 impl fmt::Display for UnwatchedService {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            group,
-            service,
-            watched_in,
-        } = self;
+        let Self { group, service, watched_in } = self;
         write!(
             f,
             "group {group} gets no verdict of the service {service} on the hosts that group \
@@ -47,15 +43,9 @@ impl Fleet {
         let hosts = self.iter().take_while(|_| !self.services.is_empty());
         for (index, host) in hosts.filter(|(_, host)| host.origin == Origin::Listed) {
             for expected in self.class_of(host).services.iter() {
-                if self
-                    .services_of(index)
-                    .all(|(_, service)| service.name != expected.name)
-                {
+                if self.services_of(index).all(|(_, service)| service.name != expected.name) {
                     let heartbeat = [identity(&host.host()), identity(&expected.name)];
-                    lacking
-                        .entry(heartbeat)
-                        .or_default()
-                        .push(&self.group_of(host).name);
+                    lacking.entry(heartbeat).or_default().push(&self.group_of(host).name);
                 }
             }
         }
@@ -71,13 +61,11 @@ impl Fleet {
                 found.entry((group, &service.name)).or_insert(watched_in);
             }
         }
-        let found = found
-            .into_iter()
-            .map(|((group, service), watched_in)| UnwatchedService {
-                group: group.clone(),
-                service: service.clone(),
-                watched_in: watched_in.clone(),
-            });
+        let found = found.into_iter().map(|((group, service), watched_in)| UnwatchedService {
+            group: group.clone(),
+            service: service.clone(),
+            watched_in: watched_in.clone(),
+        });
         found.collect()
     }
 }

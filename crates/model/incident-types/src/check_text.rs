@@ -15,19 +15,13 @@ impl Incident {
 
     /// Returns the words that follow the sentence in all other cases.
     pub(crate) fn check_as_clause(&self) -> Option<String> {
-        let check = self
-            .known_check()
-            .filter(|_| self.check_as_cause().is_none())?;
+        let check = self.known_check().filter(|_| self.check_as_cause().is_none())?;
         Some(self.reasons(check))
     }
 
     fn reasons(&self, check: &FailedCheck) -> String {
         let write = |check: &FailedCheck| {
-            if self.names_check(check) {
-                check.failure.to_string()
-            } else {
-                check.to_string()
-            }
+            if self.names_check(check) { check.failure.to_string() } else { check.to_string() }
         };
         if self.relapses() > 0 {
             match (&self.first_check, &self.check) {

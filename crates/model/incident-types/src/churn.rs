@@ -14,16 +14,10 @@ pub fn fleets() -> impl Iterator<Item = Arc<Fleet>> {
         if random.random_bool(0.02) {
             let (group, target) = ("web".into(), fleet.classes.len().to_string().into());
             let parents = [TargetId { group, target }].into();
-            fleet.classes.push(Class {
-                parents,
-                ..Class::default()
-            });
+            fleet.classes.push(Class { parents, ..Class::default() });
         }
         for _ in 0..2 {
-            let (host, rack) = (
-                random.random_range(0..100_u8),
-                random.random_range(0..16_u8),
-            );
+            let (host, rack) = (random.random_range(0..100_u8), random.random_range(0..16_u8));
             let labels = [("site", rack / 4), ("rack", rack), ("id", host)];
             let labels = labels.map(|(name, value)| (name.into(), value.to_string().into()));
             fleet.labels.push(LabelSet::from(labels));

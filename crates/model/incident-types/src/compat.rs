@@ -63,10 +63,7 @@ impl<'de> Deserialize<'de> for Incident {
 impl IncidentFacts {
     /// Returns the default for a field that an older release did not write.
     pub fn missing() -> Self {
-        Self {
-            are_missing: true,
-            ..Self::default()
-        }
+        Self { are_missing: true, ..Self::default() }
     }
 }
 
@@ -108,15 +105,10 @@ pub fn without_tally(text: &str, tally: &str) -> Option<String> {
 fn owner(tally: &str) -> Option<Owner> {
     let (_, owner) = tally.split_once(", including ")?.1.split_once(' ')?;
     let (label, value) = match owner.strip_prefix("with ") {
-        Some(label) => label
-            .split_once('=')
-            .map(|(name, value)| (name, Some(value)))?,
+        Some(label) => label.split_once('=').map(|(name, value)| (name, Some(value)))?,
         None => (owner.strip_prefix("without ")?, None),
     };
-    Some(Owner {
-        label: label.to_owned(),
-        value: value.map(str::to_owned),
-    })
+    Some(Owner { label: label.to_owned(), value: value.map(str::to_owned) })
 }
 
 /// Finds the times in a sentence: those with a date in UTC, and its `known` start and end.
@@ -128,10 +120,8 @@ pub fn times(kind: IncidentKind, sentence: &str, mut known: [Option<u64>; 2]) ->
     let found = words.windows(3).filter_map(|words| {
         let (before, clock) = (words[0], words[1]);
         let (_, minute) = clock.split_once(':').filter(|_| clock.len() == 5)?;
-        let (minute, zone) = (
-            minute.parse::<u64>().ok()?,
-            words[2].trim_end_matches([',', ';', ')']),
-        );
+        let (minute, zone) =
+            (minute.parse::<u64>().ok()?, words[2].trim_end_matches([',', ';', ')']));
         let has_date = before.parse::<Date>().is_ok();
         if !has_date && !["since", "from", "at", "to", "by"].contains(&before) {
             return None;
@@ -146,16 +136,8 @@ pub fn times(kind: IncidentKind, sentence: &str, mut known: [Option<u64>; 2]) ->
         } else {
             matching?
         };
-        let date = if has_date {
-            format!("{before} ")
-        } else {
-            String::new()
-        };
-        Some(WrittenTime {
-            text: format!("{date}{clock} {zone}"),
-            unix_ms,
-            has_date,
-        })
+        let date = if has_date { format!("{before} ") } else { String::new() };
+        Some(WrittenTime { text: format!("{date}{clock} {zone}"), unix_ms, has_date })
     });
     found.collect()
 }
@@ -191,28 +173,17 @@ impl Headline {
 fn times_are_found_in_any_zone() {
     let found = |sentence, known| {
         let times = times(IncidentKind::Down, sentence, known).into_iter();
-        times
-            .map(|time| (time.text, time.unix_ms / 60_000, time.has_date))
-            .collect::<Vec<_>>()
+        times.map(|time| (time.text, time.unix_ms / 60_000, time.has_date)).collect::<Vec<_>>()
     };
     assert_eq!(
         found(
             "since 19:03 EST; mostly recovered at 19:07 EST, at 12:30 a",
             [Some(180_000), Some(420_000)]
         ),
-        [
-            ("19:03 EST".into(), 3, false),
-            ("19:07 EST".into(), 7, false)
-        ]
+        [("19:03 EST".into(), 3, false), ("19:07 EST".into(), 7, false)]
     );
     assert_eq!(
-        found(
-            "from 1970-01-01 05:48 +0545 to 1970-01-02 00:00 UTC",
-            [Some(180_000), None]
-        ),
-        [
-            ("1970-01-01 05:48 +0545".into(), 3, true),
-            ("1970-01-02 00:00 UTC".into(), 1_440, true)
-        ]
+        found("from 1970-01-01 05:48 +0545 to 1970-01-02 00:00 UTC", [Some(180_000), None]),
+        [("1970-01-01 05:48 +0545".into(), 3, true), ("1970-01-02 00:00 UTC".into(), 1_440, true)]
     );
 }

@@ -102,10 +102,7 @@ impl Domains {
     /// Returns how many hosts a domain shares with each other one.
     pub(crate) fn overlaps(&self, domain: Domain) -> &HashMap<Domain, u32> {
         self.all[domain].overlaps.get_or_init(|| {
-            let runs = self
-                .cohorts
-                .iter()
-                .map(|cohort| (&*cohort.domains, cohort.hosts));
+            let runs = self.cohorts.iter().map(|cohort| (&*cohort.domains, cohort.hosts));
             self.overlaps_among(domain, runs)
         })
     }
@@ -122,9 +119,7 @@ impl Domains {
     /// Returns the number of a host's cohort.
     #[doc(hidden)]
     pub fn cohort(&self, host: TargetIndex) -> usize {
-        self.cohort_of
-            .get(host.get())
-            .map_or(0, |&cohort| cohort as usize)
+        self.cohort_of.get(host.get()).map_or(0, |&cohort| cohort as usize)
     }
 
     /// Returns the domains of a host.
@@ -155,10 +150,7 @@ impl Domains {
             }
         }
         found.sort_unstable();
-        found
-            .into_iter()
-            .map(|domain| (domain, counts[domain]))
-            .collect()
+        found.into_iter().map(|domain| (domain, counts[domain])).collect()
     }
 
     /// Returns the hosts whose domains are `wanted`, in ascending order.
@@ -196,36 +188,30 @@ impl Domains {
     /// or fail later, the parent's failure is a separate outage.
     #[doc(hidden)]
     pub fn serves_mostly(&self, parent: TargetIndex, hosts: usize) -> bool {
-        self.as_parent(parent)
-            .is_some_and(|domain| self.all[domain].size as usize <= 2 * hosts)
+        self.as_parent(parent).is_some_and(|domain| self.all[domain].size as usize <= 2 * hosts)
     }
 
     /// Returns the narrowest label or network that has all these hosts, or else the fleet.
     #[doc(hidden)]
     pub fn narrowest(&self, hosts: &[TargetIndex], topology: &[String]) -> IncidentScope {
-        let mut common: Vec<_> = hosts
-            .iter()
-            .take(1)
-            .flat_map(|&host| self.of(host).iter().copied())
-            .collect();
+        let mut common: Vec<_> =
+            hosts.iter().take(1).flat_map(|&host| self.of(host).iter().copied()).collect();
         for &host in hosts {
             common.retain(|domain| self.of(host).contains(domain));
         }
         let common = common.into_iter().map(|domain| &self.all[domain]);
-        let ranked = common
-            .filter(|info| info.size < self.hosts)
-            .filter_map(|info| {
-                // A few hosts share some label by chance, which would mislead.
-                let chance =
-                    (f64::from(info.size) / f64::from(self.hosts)).powf(hosts.len() as f64 - 1.0);
-                let rank = match &info.scope {
-                    IncidentScope::Labels(labels) if topology.contains(&labels[0].0) => 0,
-                    IncidentScope::Labels(labels) if labels[0].0 == "group" || chance < 0.01 => 1,
-                    IncidentScope::Network(_) if chance < 0.01 => 2,
-                    _ => return None,
-                };
-                Some(((info.size, rank, info.scope.to_string()), &info.scope))
-            });
+        let ranked = common.filter(|info| info.size < self.hosts).filter_map(|info| {
+            // A few hosts share some label by chance, which would mislead.
+            let chance =
+                (f64::from(info.size) / f64::from(self.hosts)).powf(hosts.len() as f64 - 1.0);
+            let rank = match &info.scope {
+                IncidentScope::Labels(labels) if topology.contains(&labels[0].0) => 0,
+                IncidentScope::Labels(labels) if labels[0].0 == "group" || chance < 0.01 => 1,
+                IncidentScope::Network(_) if chance < 0.01 => 2,
+                _ => return None,
+            };
+            Some(((info.size, rank, info.scope.to_string()), &info.scope))
+        });
         let narrowest = ranked.min_by(|one, other| one.0.cmp(&other.0));
         narrowest.map_or(IncidentScope::Fleet, |(_, scope)| scope.clone())
     }
@@ -260,9 +246,7 @@ impl Domains {
             return scope.clone();
         };
         let size = self.size(&self.extent(scope));
-        let mut single = labels
-            .iter()
-            .map(|(name, value)| IncidentScope::label(name, value));
+        let mut single = labels.iter().map(|(name, value)| IncidentScope::label(name, value));
         let same = single.find(|one| self.size(&self.extent(one)) == size);
         same.unwrap_or_else(|| scope.clone())
     }
@@ -315,33 +299,19 @@ impl Domains {
         let fleet = &*self.fleet;
         let labels_of = |target: &'_ Target| -> Vec<(Arc<str>, Arc<str>)> {
             let group = ("group".into(), fleet.group_of(target).name.clone());
-            fleet
-                .all_labels_of(target)
-                .cloned()
-                .chain([group])
-                .collect()
+            fleet.all_labels_of(target).cloned().chain([group]).collect()
         };
-        let hosts: Vec<_> = hosts
-            .iter()
-            .filter_map(|&host| fleet.target(host))
-            .collect();
-        let mut shared = hosts
-            .first()
-            .map(|first| labels_of(first))
-            .unwrap_or_default();
+        let hosts: Vec<_> = hosts.iter().filter_map(|&host| fleet.target(host)).collect();
+        let mut shared = hosts.first().map(|first| labels_of(first)).unwrap_or_default();
         for same in hosts.chunk_by(|one, next| (one.class, one.labels) == (next.class, next.labels))
         {
             let target = same[0];
             shared.retain(|label| match &*label.0 {
                 "group" => fleet.group_of(target).name == label.1,
-                _ => fleet
-                    .all_labels_of(target)
-                    .any(|candidate| candidate == label),
+                _ => fleet.all_labels_of(target).any(|candidate| candidate == label),
             });
         }
-        let shared = shared
-            .iter()
-            .map(|(name, value)| (name.to_string(), value.to_string()));
+        let shared = shared.iter().map(|(name, value)| (name.to_string(), value.to_string()));
         shared.collect()
     }
 }

@@ -16,10 +16,7 @@ pub struct IncidentFacts {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ambiguous: bool,
     /// What a group lacks, if the incident says that too few of its hosts work.
-    #[serde(
-        deserialize_with = "or_default",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(deserialize_with = "or_default", skip_serializing_if = "Option::is_none")]
     pub lack: Option<Lack>,
     /// Whether heartbeats of its hosts arrived with an invalid signature.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -54,10 +51,7 @@ pub struct IncidentFacts {
 impl IncidentFacts {
     /// Returns the facts of a cause that names a time.
     pub fn with_time(time: WrittenTime) -> Self {
-        Self {
-            time: Some(time),
-            ..Self::default()
-        }
+        Self { time: Some(time), ..Self::default() }
     }
 }
 
@@ -108,11 +102,7 @@ impl WrittenTime {
         let time = Timestamp::from_millisecond(unix_ms as i64).unwrap_or_default();
         let format = if has_date { "%F %H:%M %Z" } else { "%H:%M %Z" };
         let time = time.to_zoned_datetime(zone.clone());
-        Self {
-            text: time.strftime(format).to_string(),
-            unix_ms,
-            has_date,
-        }
+        Self { text: time.strftime(format).to_string(), unix_ms, has_date }
     }
 }
 

@@ -272,11 +272,7 @@ pub struct Incident {
     #[serde(default, deserialize_with = "or_default")]
     pub measurement: Option<Measurement>,
     /// For loss: the highest round-trip time of its hosts that was far above the usual one.
-    #[serde(
-        default,
-        deserialize_with = "or_default",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "Option::is_none")]
     pub peak_delay: Option<Measurement>,
     /// Whether it is about the loss of HTTP and TLS targets only, which counts failed requests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -303,18 +299,10 @@ pub struct Incident {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub worst_site: String,
     /// How well `since` is known, for a symptom that takes minutes to notice.
-    #[serde(
-        default,
-        deserialize_with = "or_default",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "Option::is_none")]
     pub onset: Option<Timing>,
     /// How such a symptom ended, once it has for most members.
-    #[serde(
-        default,
-        deserialize_with = "or_default",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "Option::is_none")]
     pub ending: Option<Timing>,
     /// Why this is its scope.
     pub evidence: Evidence,
@@ -457,9 +445,7 @@ impl Incident {
     /// Returns whether more members are affected than at some earlier time.
     #[doc(hidden)]
     pub fn has_grown(&self) -> bool {
-        self.timeline
-            .iter()
-            .any(|earlier| earlier.affected < self.affected)
+        self.timeline.iter().any(|earlier| earlier.affected < self.affected)
     }
 
     /// Returns when the number of affected members last rose.

@@ -65,9 +65,7 @@ impl IncidentKind {
         let name = String::deserialize(from)?;
         Self::from_name(&name).map(Some).ok_or_else(|| {
             let known = Self::ALL.map(Self::name).join("`, `");
-            D::Error::custom(format!(
-                "unknown variant `{name}`, expected one of `{known}`"
-            ))
+            D::Error::custom(format!("unknown variant `{name}`, expected one of `{known}`"))
         })
     }
 

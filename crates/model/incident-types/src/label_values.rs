@@ -23,9 +23,7 @@ impl LabelValues {
 
     #[doc(hidden)]
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.0
-            .iter()
-            .flat_map(|(name, values)| values.iter().map(|value| (&**name, &**value)))
+        self.0.iter().flat_map(|(name, values)| values.iter().map(|value| (&**name, &**value)))
     }
 
     /// Returns whether some host may have this label.

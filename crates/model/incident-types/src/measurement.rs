@@ -85,18 +85,11 @@ impl Measurement {
                 let verb = tense(["fails", "failed"]);
                 format!("{subject} {verb} {} of requests", percent(permille))
             }
-            Self::Loss {
-                permille,
-                one_path_of,
-                source_port,
-            } => {
+            Self::Loss { permille, one_path_of, source_port } => {
                 let pings = lost_pings(permille, one_path_of, source_port);
                 format!("{subject} {} {pings}", tense(["loses", "lost"]))
             }
-            Self::Slow {
-                micros,
-                usual_micros,
-            } => {
+            Self::Slow { micros, usual_micros } => {
                 let [now, usual] = [micros, usual_micros].map(rounded_millis);
                 let verb = tense(["take", "took"]);
                 format!("{subject}: round trips {verb} {now} ms instead of the usual {usual} ms")
@@ -112,17 +105,11 @@ impl Measurement {
 
     /// Returns a delay as a clause that stays true after the delay has ended.
     pub(crate) fn as_rise(self) -> Option<String> {
-        let Self::Slow {
-            micros,
-            usual_micros,
-        } = self
-        else {
+        let Self::Slow { micros, usual_micros } = self else {
             return None;
         };
         let [high, usual] = [micros, usual_micros].map(rounded_millis);
-        Some(format!(
-            "round trips rose to {high} ms from the usual {usual} ms"
-        ))
+        Some(format!("round trips rose to {high} ms from the usual {usual} ms"))
     }
 
     /// Returns the severity of an incident with this scope, if the measure raises it.
@@ -144,16 +131,8 @@ impl Measurement {
         let is_far = |one: u32, other: u32| one.abs_diff(other) > other / 10;
         match (self, earlier) {
             (
-                Self::Loss {
-                    permille,
-                    one_path_of,
-                    ..
-                },
-                Self::Loss {
-                    permille: before,
-                    one_path_of: path_before,
-                    ..
-                },
+                Self::Loss { permille, one_path_of, .. },
+                Self::Loss { permille: before, one_path_of: path_before, .. },
             ) => is_far(permille, before) || one_path_of != path_before,
             (Self::Slow { micros, .. }, Self::Slow { micros: before, .. }) => {
                 is_far(micros, before)
@@ -166,27 +145,15 @@ impl Measurement {
 impl fmt::Display for Measurement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
-            Self::Loss {
-                permille,
-                one_path_of,
-                source_port,
-            } => write!(
-                f,
-                "loses {}",
-                lost_pings(permille, one_path_of, source_port)
-            ),
-            Self::Slow {
-                micros,
-                usual_micros,
-            } => {
+            Self::Loss { permille, one_path_of, source_port } => {
+                write!(f, "loses {}", lost_pings(permille, one_path_of, source_port))
+            }
+            Self::Slow { micros, usual_micros } => {
                 let [now, usual] = [micros, usual_micros].map(rounded_millis);
                 write!(f, "{now} ms, usually {usual} ms")
             }
             Self::Mtu { passes, wanted } => {
-                write!(
-                    f,
-                    "packets of {wanted} bytes are lost, at most {passes} pass"
-                )
+                write!(f, "packets of {wanted} bytes are lost, at most {passes} pass")
             }
         }
     }

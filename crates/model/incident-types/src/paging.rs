@@ -114,10 +114,7 @@ pub struct PagingIndex {
 impl PagingIndex {
     /// Returns an index that knows only the present keys of hosts, by their former ones.
     pub fn of_moves(moves: BTreeMap<u64, u64>) -> Self {
-        Self {
-            moves,
-            ..Self::default()
-        }
+        Self { moves, ..Self::default() }
     }
 
     /// Returns the present key of a host that was renamed or moved while it was down.
@@ -152,17 +149,14 @@ impl PagingIndex {
         Some(match self.entries.get(&host)? {
             &Entry::Waiting(wait, due, severity) => {
                 let reason = &wait.reason(group, self.fleet.class_of(target));
-                Paging {
-                    due: Some(due),
-                    ..paging(PagingState::Waiting, reason, severity)
-                }
+                Paging { due: Some(due), ..paging(PagingState::Waiting, reason, severity) }
             }
             Entry::Maintenance => {
                 excused("a maintenance window covers this host or its dead parent")
             }
-            Entry::Elastic => excused(&format!(
-                "group {group} pages only if fewer than min_up of its hosts work"
-            )),
+            Entry::Elastic => {
+                excused(&format!("group {group} pages only if fewer than min_up of its hosts work"))
+            }
             Entry::Silent => return None,
             Entry::Booting => excused("the host is new, and has five minutes to boot"),
         })
@@ -171,11 +165,7 @@ impl PagingIndex {
     /// Returns the newest incident that counts a host.
     fn incident_of(&self, host: TargetIndex) -> Option<&Arc<Incident>> {
         let mut counted = self.counted.iter();
-        Some(
-            &counted
-                .rfind(|(_, hosts)| hosts.binary_search(&host).is_ok())?
-                .0,
-        )
+        Some(&counted.rfind(|(_, hosts)| hosts.binary_search(&host).is_ok())?.0)
     }
 
     /// Returns the keys of the unannounced hosts.

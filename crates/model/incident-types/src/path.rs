@@ -25,15 +25,8 @@ pub enum MeshScope {
 impl MeshScope {
     /// Returns a zone as a scope writes it.
     pub fn zone_text(labels: &[(String, String)]) -> String {
-        let labels: Vec<_> = labels
-            .iter()
-            .map(|(name, value)| format!("{name}={value}"))
-            .collect();
-        if labels.is_empty() {
-            "*".to_owned()
-        } else {
-            labels.join(",")
-        }
+        let labels: Vec<_> = labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        if labels.is_empty() { "*".to_owned() } else { labels.join(",") }
     }
 
     /// Returns which end of the path a host is at, 0 or 1. "All other zones" does not count as an end of an uplink.

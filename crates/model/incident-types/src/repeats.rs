@@ -39,10 +39,7 @@ impl Incident {
             let lead = if services.is_empty() { "" } else { " of " };
             return Some(format!("{bound}{count} outages{lead}{services} in {time}"));
         }
-        let (count, time) = (
-            self.repeats,
-            length(self.repeated.saturating_sub(headline.since)),
-        );
+        let (count, time) = (self.repeats, length(self.repeated.saturating_sub(headline.since)));
         (count > 0).then(|| match (headline.pattern, &headline.service) {
             (Pattern::Restarts, Some(service)) => {
                 format!("{} restarted {service} in {time}", hosts(count))

@@ -146,17 +146,13 @@ impl<'a> Search<'a> {
         search.exclude_explained();
         let is_candidate = |&domain: &Domain| {
             let info = &domains.all[domain];
-            let is_plain = matches!(
-                info.scope,
-                IncidentScope::Labels(_) | IncidentScope::Network(_)
-            );
+            let is_plain =
+                matches!(info.scope, IncidentScope::Labels(_) | IncidentScope::Network(_));
             let is_down =
                 |parent: TargetIndex| search.is_bad(parent) || search.is_explained(parent);
             (is_plain || !question.is_plain) && info.parent.is_none_or(is_down)
         };
-        let with_bad = domains
-            .numbers()
-            .filter(|&domain| search.counts[domain][0] > 0);
+        let with_bad = domains.numbers().filter(|&domain| search.counts[domain][0] > 0);
         search.candidates = with_bad.filter(is_candidate).collect();
         search
     }
@@ -172,9 +168,7 @@ impl<'a> Search<'a> {
     }
 
     fn is_bad(&self, host: TargetIndex) -> bool {
-        self.bad
-            .binary_search_by_key(&host, |entry| entry.0)
-            .is_ok()
+        self.bad.binary_search_by_key(&host, |entry| entry.0).is_ok()
     }
 
     fn is_explained(&self, host: TargetIndex) -> bool {
@@ -204,8 +198,7 @@ impl<'a> Search<'a> {
     /// Returns each domain of these hosts with their number in it, in ascending order.
     fn count(&self, hosts: &[&[Domain]]) -> Vec<(Domain, u32)> {
         let runs = hosts.chunk_by(|one, next| std::ptr::eq(*one, *next));
-        self.domains
-            .tally(runs.map(|same| (same[0], same.len() as u32)))
+        self.domains.tally(runs.map(|same| (same[0], same.len() as u32)))
     }
 
     /// Removes hosts from the sizes of their domains, and appends them to `explained`.
@@ -234,17 +227,8 @@ impl<'a> Search<'a> {
         (bad >= MIN_BAD && is_worse).then(|| {
             let gain = likelihood(bad, size) + likelihood(all_bad - bad, all - size)
                 - likelihood(all_bad, all);
-            let penalty = if domains[0] == domains[1] {
-                0.0
-            } else {
-                PAIR_PENALTY
-            };
-            Candidate {
-                domains,
-                bad,
-                size,
-                gain: gain - penalty,
-            }
+            let penalty = if domains[0] == domains[1] { 0.0 } else { PAIR_PENALTY };
+            Candidate { domains, bad, size, gain: gain - penalty }
         })
     }
 
@@ -254,12 +238,7 @@ impl<'a> Search<'a> {
         let (class, level) = match &info.scope {
             IncidentScope::Labels(labels) => {
                 let name = &labels[0].0;
-                match self
-                    .question
-                    .topology
-                    .iter()
-                    .position(|level| level == name)
-                {
+                match self.question.topology.iter().position(|level| level == name) {
                     Some(level) => (0, level),
                     None if name == "group" => (3, 0),
                     None => (1, 0),
@@ -273,21 +252,16 @@ impl<'a> Search<'a> {
                 (7, 0)
             }
             IncidentScope::Gateway(_) => (4, 0),
-            IncidentScope::Network(prefix) => (
-                5,
-                usize::from(!prefix.ends_with("/24") && !prefix.ends_with("/64")),
-            ),
+            IncidentScope::Network(prefix) => {
+                (5, usize::from(!prefix.ends_with("/24") && !prefix.ends_with("/64")))
+            }
             _ => (6, 0),
         };
         // The name decides last, so that all monitors agree.
         let size = i64::from(info.size);
         (
             class,
-            if self.question.prefers_wider {
-                -size
-            } else {
-                size
-            },
+            if self.question.prefers_wider { -size } else { size },
             level,
             info.scope.to_string(),
         )
@@ -335,10 +309,7 @@ impl<'a> Search<'a> {
             let runs = self.explained.iter().flatten().copied();
             self.domains.overlaps_among(anchor, runs)
         });
-        let (sizes, explained) = (
-            self.domains.overlaps(anchor),
-            &self.explained_pairs[&anchor],
-        );
+        let (sizes, explained) = (self.domains.overlaps(anchor), &self.explained_pairs[&anchor]);
         others
             .into_iter()
             .filter_map(|(other, bad)| {
@@ -352,22 +323,12 @@ impl<'a> Search<'a> {
     /// depend on it.
     fn dead_parent(&self) -> Option<Candidate> {
         let is_bad = |&&domain: &&Domain| {
-            self.domains.all[domain]
-                .parent
-                .is_some_and(|parent| self.is_bad(parent))
+            self.domains.all[domain].parent.is_some_and(|parent| self.is_bad(parent))
         };
-        let &domain = self
-            .candidates
-            .iter()
-            .filter(is_bad)
-            .max_by_key(|&&domain| self.counts[domain][0])?;
+        let &domain =
+            self.candidates.iter().filter(is_bad).max_by_key(|&&domain| self.counts[domain][0])?;
         let [bad, size] = self.counts[domain];
-        (bad > 1).then_some(Candidate {
-            domains: [domain; 2],
-            bad,
-            size,
-            gain: 0.0,
-        })
+        (bad > 1).then_some(Candidate { domains: [domain; 2], bad, size, gain: 0.0 })
     }
 
     /// Returns the few domains that are down as a whole and explain a candidate's hosts better than it does; otherwise the
@@ -399,10 +360,7 @@ impl<'a> Search<'a> {
                 .size
                 .saturating_sub(parts.iter().map(|part| part.size).sum())
                 .max(left.len() as u32);
-            let of_parts: f64 = parts
-                .iter()
-                .map(|part| likelihood(part.bad, part.size))
-                .sum();
+            let of_parts: f64 = parts.iter().map(|part| likelihood(part.bad, part.size)).sum();
             let gain =
                 of_parts + likelihood(left.len() as u32, rest) - likelihood(whole.bad, whole.size);
             if (left.len() < MIN_BAD as usize || 10 * left.len() <= whole.bad as usize)
@@ -416,15 +374,10 @@ impl<'a> Search<'a> {
 
     /// Removes the bad hosts of a candidate, their bad parents, and the bad hosts behind those.
     fn take(&mut self, candidate: Candidate) -> Option<FailedScope> {
-        let inside = self
-            .bad
-            .iter()
-            .filter(|(_, of_host)| candidate.contains(of_host));
+        let inside = self.bad.iter().filter(|(_, of_host)| candidate.contains(of_host));
         let mut hosts: Vec<_> = inside.map(|entry| entry.0).collect();
-        let (others, other_bad) = (
-            self.hosts.saturating_sub(candidate.size),
-            self.bad.len() - hosts.len(),
-        );
+        let (others, other_bad) =
+            (self.hosts.saturating_sub(candidate.size), self.bad.len() - hosts.len());
         let mut above: BTreeMap<_, usize> = BTreeMap::new();
         for parent in hosts.iter().flat_map(|&host| self.domains.ancestors(host)) {
             *above.entry(parent).or_default() += 1;
@@ -445,15 +398,9 @@ impl<'a> Search<'a> {
         let causes: BTreeSet<_> = above.into_keys().filter(is_cause).collect();
         if !causes.is_empty() {
             let is_behind = |host: &TargetIndex| {
-                self.domains
-                    .ancestors(*host)
-                    .any(|parent| causes.contains(&parent))
+                self.domains.ancestors(*host).any(|parent| causes.contains(&parent))
             };
-            hosts.extend(
-                self.bad_hosts()
-                    .filter(is_behind)
-                    .chain(causes.iter().copied()),
-            );
+            hosts.extend(self.bad_hosts().filter(is_behind).chain(causes.iter().copied()));
             hosts.sort_unstable();
             hosts.dedup();
         }
@@ -465,11 +412,8 @@ impl<'a> Search<'a> {
             }
         }
         let mut taken = hosts.iter().peekable();
-        self.bad
-            .retain(|(host, _)| taken.next_if_eq(&host).is_none());
-        let [first, second] = candidate
-            .domains
-            .map(|domain| &self.domains.all[domain].scope);
+        self.bad.retain(|(host, _)| taken.next_if_eq(&host).is_none());
+        let [first, second] = candidate.domains.map(|domain| &self.domains.all[domain].scope);
         let scope = match (first, second) {
             (IncidentScope::Labels(one), IncidentScope::Labels(other)) if one != other => {
                 let mut labels = [&one[..], other].concat();

@@ -44,11 +44,7 @@ impl SeverityRule {
     /// Returns whether a target is in one of its groups and has its labels.
     pub fn covers(&self, fleet: &Fleet, target: &Target) -> bool {
         let group = &*fleet.group_of(target).name;
-        let has = |label| {
-            fleet
-                .all_labels_of(target)
-                .any(|candidate| candidate == label)
-        };
+        let has = |label| fleet.all_labels_of(target).any(|candidate| candidate == label);
         (self.groups.is_empty() || self.groups.iter().any(|name| **name == *group))
             && self.labels.iter().all(has)
     }
@@ -89,16 +85,10 @@ impl IncidentSettings {
         usual: Severity,
     ) -> Severity {
         // Not watching a host is as urgent as its death.
-        let kind = if kind.is_silence() {
-            IncidentKind::Down
-        } else {
-            kind
-        };
+        let kind = if kind.is_silence() { IncidentKind::Down } else { kind };
         let matches = |rule: &&SeverityRule| {
             (rule.kinds.is_empty() || rule.kinds.contains(&kind))
-                && fleet
-                    .target(host)
-                    .is_some_and(|target| rule.covers(fleet, target))
+                && fleet.target(host).is_some_and(|target| rule.covers(fleet, target))
         };
         let rule = self.severities.iter().find(matches);
         rule.map_or(usual, |rule| rule.severity)

@@ -52,11 +52,7 @@ impl Locale {
 
     /// Returns the start for a sentence. `since_text` is a label of alerts, so it never changes.
     fn start(&self, headline: &Headline, has_date: bool) -> String {
-        if has_date {
-            self.time(headline.since, true)
-        } else {
-            headline.since_text.clone()
-        }
+        if has_date { self.time(headline.since, true) } else { headline.since_text.clone() }
     }
 
     /// Gives a new headline its id, its link and its time of day.
@@ -122,10 +118,7 @@ impl Locale {
             summary = format!("{summary}; worst first: {}", incident.worst_sites);
         }
         if incident.down_before > 0 && incident.recovered.is_none() {
-            summary = format!(
-                "{summary}; {} more already down",
-                number(incident.down_before)
-            );
+            summary = format!("{summary}; {} more already down", number(incident.down_before));
         }
         let eased = (incident.eased).filter(|_| is_recovering(incident) && !has_relapsed(incident));
         let recovery = eased.map(|eased| {
@@ -143,14 +136,9 @@ impl Locale {
         {
             summary = format!("{summary}; {progress}");
         }
-        let notes: Vec<_> = repeats
-            .into_iter()
-            .chain(recovery)
-            .chain(afterword(incident, true))
-            .collect();
-        let summary = [vec![summary], afterword(incident, false)]
-            .concat()
-            .join("; ");
+        let notes: Vec<_> =
+            repeats.into_iter().chain(recovery).chain(afterword(incident, true)).collect();
+        let summary = [vec![summary], afterword(incident, false)].concat().join("; ");
         (incident.summary, incident.lasting_summary) = match tally {
             Some(tally) => (format!("{summary}; {tally}"), Some(summary)),
             None => (summary, None),
@@ -166,9 +154,7 @@ impl Locale {
         if has_relapsed(incident) {
             let start = self.start(&incident.headline, has_dates);
             let peak = hosts(incident.peak);
-            return Some(format!(
-                "the incident began at {start} and affected up to {peak}"
-            ));
+            return Some(format!("the incident began at {start} and affected up to {peak}"));
         }
         // Hosts that continue in another incident have left without a recovery.
         let recovered = if incident.successors.is_empty() {
@@ -177,9 +163,7 @@ impl Locale {
             "most".to_owned()
         };
         let (peak, end) = (number(incident.peak), self.time(end, has_dates));
-        Some(format!(
-            "{recovered} of the {peak} affected hosts had recovered by {end}"
-        ))
+        Some(format!("{recovered} of the {peak} affected hosts had recovered by {end}"))
     }
 
     /// Returns `since 22:05 UTC` or `from 22:05 UTC to 22:13 UTC`, as far as these times are known.
@@ -187,19 +171,15 @@ impl Locale {
         if has_relapsed(incident) {
             return "again after a full recovery".to_owned();
         }
-        let (since, is_noticed) = (
-            self.start(&incident.headline, has_dates),
-            incident.onset == Some(Timing::Noticed),
-        );
+        let (since, is_noticed) =
+            (self.start(&incident.headline, has_dates), incident.onset == Some(Timing::Noticed));
         let start = match incident.measurement {
             _ if is_noticed => format!("noticed at {since}"),
             Some(_) if is_recovering(incident) => format!("starting at {since}"),
             _ => format!("since {since}"),
         };
-        let period = match (
-            end(incident).map(|until| self.time(until, has_dates)),
-            incident.ending,
-        ) {
+        let period = match (end(incident).map(|until| self.time(until, has_dates)), incident.ending)
+        {
             (None, _) | (_, Some(Timing::Usual)) => start,
             (Some(until), Some(Timing::Noticed)) => format!("{start}, recovery noticed at {until}"),
             (Some(until), _) if is_noticed => format!("{start}, lasted to {until}"),
@@ -216,9 +196,7 @@ impl Locale {
     /// and the total of the page if that is to follow.
     fn hosts_summary(&self, incident: &Incident, has_dates: bool) -> (String, Option<String>) {
         let headline = &incident.headline;
-        let count = incident
-            .recovered
-            .map_or(incident.affected, |_| incident.peak);
+        let count = incident.recovered.map_or(incident.affected, |_| incident.peak);
         let time = self.period(incident, has_dates);
         if headline.kind == IncidentKind::Unwatched {
             let cause = headline.facts.explanation.as_deref();
@@ -243,10 +221,7 @@ impl Locale {
             let (down, total) = (number(headline.down), hosts(headline.total));
             let state = state(incident, &format!("{bound}{down} of {total}"));
             let part = number(count.max(headline.count));
-            return (
-                format!("{subject}: {state} {time}{INCLUDING}{part} {owner}{cause}"),
-                None,
-            );
+            return (format!("{subject}: {state} {time}{INCLUDING}{part} {owner}{cause}"), None);
         }
         let hosts = match headline.scope {
             // Several targets with one address are one host.
@@ -272,10 +247,7 @@ impl Locale {
             return (format!("{suffering}, {time}{among}"), None);
         }
         let state = state(incident, &hosts);
-        (
-            format!("{subject}: {state} {time}{cause}"),
-            tally(headline).filter(|_| has_total),
-        )
+        (format!("{subject}: {state} {time}{cause}"), tally(headline).filter(|_| has_total))
     }
 }
 
@@ -376,11 +348,7 @@ fn current_cause(incident: &Incident, count: u32) -> String {
         (Some(_), _) if is_outdated => String::new(),
         (Some(names), plain) => {
             let has_grown = (1..count).contains(&headline.count);
-            let lead = if has_grown {
-                "it began with"
-            } else {
-                "affected:"
-            };
+            let lead = if has_grown { "it began with" } else { "affected:" };
             format!("; {lead} {}", plain.as_ref().unwrap_or(names))
         }
         // These causes are in the present tense.
@@ -415,35 +383,23 @@ fn afterword(incident: &Incident, is_for_note: bool) -> Vec<String> {
         format!("{count} not recovered, but in maintenance or removed")
     });
     let successors = incident.successors.iter().map(|next| {
-        let name = if is_for_note {
-            next.scope.clone()
-        } else {
-            subject(&next.scope, next.ambiguous)
-        };
+        let name =
+            if is_for_note { next.scope.clone() } else { subject(&next.scope, next.ambiguous) };
         match next.kind.filter(|&kind| kind != incident.headline.kind) {
             Some(kind) => format!("{name} ({})", kind.name()),
             None => name,
         }
     });
     let successors = successors.collect::<Vec<_>>().join(" and ");
-    let lead = if incident.eased.is_none() {
-        "not over: "
-    } else {
-        ""
-    };
+    let lead = if incident.eased.is_none() { "not over: " } else { "" };
     let successors = match incident.successors.len() {
         0 => None,
         _ if is_for_note => Some(format!("continued as {successors}")),
-        1 => Some(format!(
-            "{lead}a separate incident follows for {successors}"
-        )),
+        1 => Some(format!("{lead}a separate incident follows for {successors}")),
         _ => Some(format!("{lead}separate incidents follow for {successors}")),
     };
     let diagnosis = diagnosis(incident).map(str::to_owned);
-    [withdrawn, successors, diagnosis]
-        .into_iter()
-        .flatten()
-        .collect()
+    [withdrawn, successors, diagnosis].into_iter().flatten().collect()
 }
 
 impl Headline {
@@ -461,11 +417,7 @@ impl Headline {
             (_, Some(owner)) => format!("{INCLUDING}{} {owner}", number(self.count)),
             (_, None) => String::new(),
         };
-        self.add_tally(format!(
-            "now {} of {} down{rest}",
-            number(down),
-            number(total)
-        ));
+        self.add_tally(format!("now {} of {} down{rest}", number(down), number(total)));
         self.facts.tally = Some([down, total]);
     }
 }
@@ -480,16 +432,8 @@ fn tally(headline: &Headline) -> Option<String> {
         _ => "in total".to_owned(),
     };
     let verb = if down == 1 { "is" } else { "are" };
-    let state = if headline.kind.is_of_services() {
-        "out of service"
-    } else {
-        "down"
-    };
-    Some(format!(
-        "{place}, {} of {} {verb} {state} now",
-        number(down),
-        hosts(total)
-    ))
+    let state = if headline.kind.is_of_services() { "out of service" } else { "down" };
+    Some(format!("{place}, {} of {} {verb} {state} now", number(down), hosts(total)))
 }
 
 /// Returns the first `most` names of a list: `web-1, web-2 and 16 more`.
@@ -514,11 +458,7 @@ pub fn number(count: u32) -> String {
 
 /// Returns a number of hosts: `1 host`, `1,054 hosts`.
 pub fn hosts(count: u32) -> String {
-    format!(
-        "{} host{}",
-        number(count),
-        if count == 1 { "" } else { "s" }
-    )
+    format!("{} host{}", number(count), if count == 1 { "" } else { "s" })
 }
 
 #[cfg(test)]

@@ -167,11 +167,7 @@ impl LossFinder {
                 .filter(|found| found.gain > choices + PENALTY)
                 .or_else(|| steady().filter(|found| found.gain > choices + STEADY_PENALTY))
         };
-        let mut choice = ScopeChoice {
-            domains,
-            known: &known,
-            members: BTreeMap::new(),
-        };
+        let mut choice = ScopeChoice { domains, known: &known, members: BTreeMap::new() };
         let (mut found, mut samples) = (Vec::new(), Vec::new());
         if !self.hosts.is_empty() || tallies.all.iter().any(|tally| candidate(tally).is_some()) {
             let losing: BTreeMap<_, _> = losing.iter().copied().collect();
@@ -272,20 +268,13 @@ fn remainders(
 /// Returns the most significant of the domains that may have the highest rate. If three racks certainly lose more than their site, the
 /// racks are the cause.
 fn best(domains: &Domains, candidates: &[Candidate]) -> Option<Domain> {
-    let highest = candidates
-        .iter()
-        .map(|one| one.at_least)
-        .fold(0.0, f64::max);
+    let highest = candidates.iter().map(|one| one.at_least).fold(0.0, f64::max);
     let plausible = candidates.iter().filter(|one| one.rate >= highest);
     // Without its other sites, a group ties with the last one.
     let size = |one: &Candidate| domains.all[one.domain].size;
     Some(
         plausible
-            .max_by(|one, other| {
-                one.gain
-                    .total_cmp(&other.gain)
-                    .then(size(other).cmp(&size(one)))
-            })?
+            .max_by(|one, other| one.gain.total_cmp(&other.gain).then(size(other).cmp(&size(one))))?
             .domain,
     )
 }
@@ -345,17 +334,13 @@ impl ScopeChoice<'_> {
 }
 
 fn members_of(domains: &Domains, candidates: &[Candidate]) -> BTreeMap<Domain, Vec<TargetIndex>> {
-    let mut members: BTreeMap<_, _> = candidates
-        .iter()
-        .map(|one| (one.domain, Vec::new()))
-        .collect();
+    let mut members: BTreeMap<_, _> =
+        candidates.iter().map(|one| (one.domain, Vec::new())).collect();
     for host in
         domains.hosts_in(&|of_host| of_host.iter().any(|domain| members.contains_key(domain)))
     {
         for &domain in domains.of(host) {
-            members
-                .entry(domain)
-                .and_modify(|hosts: &mut Vec<_>| hosts.push(host));
+            members.entry(domain).and_modify(|hosts: &mut Vec<_>| hosts.push(host));
         }
     }
     members

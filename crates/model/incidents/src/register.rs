@@ -167,10 +167,8 @@ impl Register {
                 })
             };
             // The flag marks the taken ones, which stay in front of their equals.
-            let mut hosts: Vec<_> = candidates
-                .iter()
-                .map(|&host| (hash(host), false, host))
-                .collect();
+            let mut hosts: Vec<_> =
+                candidates.iter().map(|&host| (hash(host), false, host)).collect();
             hosts.sort_unstable();
             // Most entries match no candidate, and this filter spares them the search.
             let (mut has_prefix, prefix) =
@@ -207,11 +205,7 @@ impl Register {
                 (entry.marks, entry.left) = (Marks::default(), clock.as_secs() as u32);
                 is_renamed
             });
-            *candidates = hosts
-                .iter()
-                .filter(|slot| !slot.1)
-                .map(|slot| slot.2)
-                .collect();
+            *candidates = hosts.iter().filter(|slot| !slot.1).map(|slot| slot.2).collect();
         }
         if self.0.capacity() > 2 * self.0.len() {
             Arc::make_mut(&mut self.0).shrink_to_fit();
@@ -222,10 +216,7 @@ impl Register {
 
     /// Counts the hosts of the last run that are still missing as removed.
     pub(crate) fn end_start(&mut self, clock: Duration) {
-        for entry in Arc::make_mut(&mut self.0)
-            .iter_mut()
-            .filter(|entry| entry.left == 0)
-        {
+        for entry in Arc::make_mut(&mut self.0).iter_mut().filter(|entry| entry.left == 0) {
             entry.left = clock.as_secs() as u32;
         }
     }

@@ -74,11 +74,7 @@ impl Tracker {
         let (open, hosts) = saved.map(SavedIncidents::restore).unzip();
         let ledger = Ledger::new(locale, open.unwrap_or_default(), ended);
         let (inventory, due) = hosts.map(SavedHosts::restore).unwrap_or_default();
-        Self {
-            stages: Stages::new(inventory, due, ledger),
-            last: None,
-            last_times,
-        }
+        Self { stages: Stages::new(inventory, due, ledger), last: None, last_times }
     }
 
     /// Returns the open incidents, the oldest first. One that has not changed is the same
@@ -132,9 +128,7 @@ impl Tracker {
     /// Returns the host that has stayed unannounced for the longest time.
     pub fn longest_wait(&self) -> Option<(TargetId, Duration)> {
         let Stages { due, ledger, .. } = &self.stages;
-        let (time, host) = due
-            .waiting
-            .longest(self.stages.known().fleet, ledger.clock)?;
+        let (time, host) = due.waiting.longest(self.stages.known().fleet, ledger.clock)?;
         Some((host, time))
     }
 
@@ -144,12 +138,7 @@ impl Tracker {
         &self,
     ) -> impl Iterator<Item = (&Incident, Vec<probe_common::index::TargetIndex>)> {
         let open = self.stages.ledger.open.iter();
-        open.map(|open| {
-            (
-                &*open.incident,
-                open.hosts().map(|(host, _)| host).collect(),
-            )
-        })
+        open.map(|open| (&*open.incident, open.hosts().map(|(host, _)| host).collect()))
     }
 
     /// Returns whether a failure waits for its incident, so that the next step should come soon.
@@ -167,12 +156,7 @@ impl Tracker {
     /// changes.
     pub(crate) fn time_to_next_timer(&self) -> Option<Duration> {
         let clock = self.stages.ledger.clock;
-        let reviews = self
-            .stages
-            .ledger
-            .open
-            .iter()
-            .filter_map(|open| open.next_review);
+        let reviews = self.stages.ledger.open.iter().filter_map(|open| open.next_review);
         let next = reviews.chain(self.next_due()).min()?;
         Some(next.saturating_sub(clock))
     }

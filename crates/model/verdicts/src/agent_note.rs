@@ -82,12 +82,7 @@ impl AgentNote {
     /// Returns the notes of a failure. A sender gives each new failure of a service another
     /// `revision`. The first part comes last.
     pub fn of_failure(failure: &CheckFailure, revision: u8) -> Vec<Self> {
-        let CheckFailure {
-            kind,
-            number,
-            program,
-            output,
-        } = failure;
+        let CheckFailure { kind, number, program, output } = failure;
         // The fields are public, and their limits keep the positions within four bits.
         let failure = CheckFailure::new(*kind, *number, program.as_bytes(), output.as_bytes());
         let all = [
@@ -103,12 +98,7 @@ impl AgentNote {
         let parts = chunks.enumerate().rev().map(|(index, chunk)| {
             let mut bytes = PartBytes::default();
             bytes[..chunk.len()].copy_from_slice(chunk);
-            Self::Failure(FailurePart {
-                revision,
-                index: index as u8,
-                last,
-                bytes,
-            })
+            Self::Failure(FailurePart { revision, index: index as u8, last, bytes })
         });
         parts.collect()
     }
@@ -118,10 +108,7 @@ impl AgentNote {
     pub fn of_reason_and_output(failure: &CheckFailure, revision: u8) -> [Vec<Self>; 2] {
         let mut output = Self::of_failure(failure, revision);
         let needed = (HEAD_LENGTH + failure.program.len()).div_ceil(PART_LENGTH);
-        [
-            output.split_off(output.len().saturating_sub(needed)),
-            output,
-        ]
+        [output.split_off(output.len().saturating_sub(needed)), output]
     }
 
     /// Returns the note as a message. `beat` is a heartbeat of the service, from which the note

@@ -77,11 +77,7 @@ impl Auditor {
     pub fn new(deadlines: Deadlines, mut disturbances: Vec<Span>, resets: Vec<Span>) -> Self {
         disturbances.extend(&resets);
         disturbances.sort_by_key(|disturbance| disturbance.from);
-        Self {
-            deadlines,
-            disturbances,
-            resets,
-        }
+        Self { deadlines, disturbances, resets }
     }
 
     /// Returns whether the monitor was disturbed at some moment of `time`.
@@ -103,13 +99,7 @@ impl Auditor {
 
     /// Returns what is wrong with a host being in `state` at some moment of `at`, given its `silences`.
     pub fn mistake(&self, state: State, at: Span, silences: &[Span]) -> Option<Mistake> {
-        let Deadlines {
-            interval,
-            timeout,
-            critical,
-            dead,
-            recovery,
-        } = &self.deadlines;
+        let Deadlines { interval, timeout, critical, dead, recovery } = &self.deadlines;
         let explains = |silence: &Span, onset: &RangeInclusive<Duration>| {
             // The last missed ping must have been sent during the silence.
             silence.from + *onset.start() <= at.until.min(self.due(silence.until, *timeout))
@@ -156,10 +146,7 @@ mod tests {
     };
 
     fn span(from: u64, until: u64) -> Span {
-        Span {
-            from: Duration::from_secs(from),
-            until: Duration::from_secs(until),
-        }
+        Span { from: Duration::from_secs(from), until: Duration::from_secs(until) }
     }
 
     /// The state at this second, of a host that was silent from 10 to 20, with these disturbances.
@@ -194,18 +181,12 @@ mod tests {
         let disturbed = [span(12, 14), span(13, 16)];
         assert_eq!(mistake(State::Up, 19, &disturbed), None);
         assert_eq!(mistake(State::Unknown, 18, &disturbed), None);
-        assert_eq!(
-            mistake(State::Unknown, 11, &disturbed),
-            Some(Mistake::Unexplained)
-        );
+        assert_eq!(mistake(State::Unknown, 11, &disturbed), Some(Mistake::Unexplained));
         assert_eq!(mistake(State::Dead, 24, &[span(21, 23)]), None);
         let dead = mistake(State::Dead, 9, &[span(1, 9)]);
         assert_eq!(dead, Some(Mistake::FalseDead));
         // Long after the disturbance it excuses nothing.
-        assert_eq!(
-            mistake(State::Up, 17, &[span(1, 9)]),
-            Some(Mistake::MissedDead)
-        );
+        assert_eq!(mistake(State::Up, 17, &[span(1, 9)]), Some(Mistake::MissedDead));
     }
 
     #[test]

@@ -205,8 +205,7 @@ impl StateTimeline {
         let known = self.stretches.len();
         for lapse in lapses::beyond_allowance(&self.lapses) {
             let Lapse { outage, cause, .. } = *lapse;
-            self.stretches
-                .push((lapse.time.clone(), Condition::Down { outage, cause }));
+            self.stretches.push((lapse.time.clone(), Condition::Down { outage, cause }));
         }
         if self.stretches.len() > known {
             // A lapse replaces its unknown stretch, but not one that a death has made downtime.
@@ -269,10 +268,7 @@ impl StateTimeline {
 
     /// Returns when the target was down, unknown or not configured.
     pub fn not_up(&self) -> TimeSet {
-        self.stretches
-            .iter()
-            .map(|(time, _)| time.clone())
-            .collect()
+        self.stretches.iter().map(|(time, _)| time.clone()).collect()
     }
 
     /// Counts the target as down wherever it was unknown or not configured within `periods`. Call
@@ -293,8 +289,7 @@ impl StateTimeline {
                         self.outage.0
                     }
                 };
-                self.stretches
-                    .push((part, Condition::Down { outage, cause }));
+                self.stretches.push((part, Condition::Down { outage, cause }));
             }
             let others = periods.gaps_within(time);
             self.stretches.extend(others.map(|part| (part, condition)));
@@ -343,12 +338,8 @@ impl StateTimeline {
             (Some(State::Critical), (outage, Some(cause))) => Condition::Down { outage, cause },
             (Some(State::Dead | State::Zombie), (last, lasting)) => {
                 self.outage = (last + u32::from(lasting.is_none()), Some(self.cause));
-                let down = Condition::Down {
-                    outage: self.outage.0,
-                    cause: self.cause,
-                };
-                self.stretches
-                    .extend(self.critical.drain(..).map(|time| (time, down)));
+                let down = Condition::Down { outage: self.outage.0, cause: self.cause };
+                self.stretches.extend(self.critical.drain(..).map(|time| (time, down)));
                 down
             }
             (Some(State::Pending | State::Unknown), _) => Condition::Unknown,
@@ -366,8 +357,7 @@ impl StateTimeline {
     fn end_boot(&mut self, at: u64) {
         if let Some((deadline, first)) = self.boot.take().filter(|&(deadline, _)| at <= deadline) {
             let is_earlier = |lapse: &Lapse| lapse.time.start < deadline - BOOT_TIME;
-            self.lapses
-                .truncate(self.lapses.partition_point(is_earlier));
+            self.lapses.truncate(self.lapses.partition_point(is_earlier));
             for (_, condition) in &mut self.stretches[first..] {
                 *condition = Condition::Unknown;
             }
@@ -383,12 +373,10 @@ impl StateTimeline {
 
     /// Returns when it was down, and why.
     pub fn outages(&self) -> impl Iterator<Item = (Range<u64>, u32)> {
-        self.stretches
-            .iter()
-            .filter_map(|(time, condition)| match *condition {
-                Condition::Down { cause, .. } => Some((time.clone(), cause)),
-                _ => None,
-            })
+        self.stretches.iter().filter_map(|(time, condition)| match *condition {
+            Condition::Down { cause, .. } => Some((time.clone(), cause)),
+            _ => None,
+        })
     }
 
     /// Returns the availability within `period`. From `configured` on, the target is known to exist even if its changes say otherwise,
@@ -400,8 +388,7 @@ impl StateTimeline {
         maintenance: &TimeSet,
         configured: u64,
     ) -> Availability {
-        self.counter(coverage, maintenance, configured)
-            .count(period)
+        self.counter(coverage, maintenance, configured).count(period)
     }
 
     /// Prepares to [count](Self::count) many periods.

@@ -131,10 +131,8 @@ impl RttBaseline {
             self.evidence = self.evidence.saturating_add(1).min(SLOW_SAMPLES);
         } else {
             self.evidence = self.evidence.saturating_sub(1);
-            self.usual = sample.clamp(
-                self.usual.saturating_sub(DRIFT),
-                self.usual.saturating_add(DRIFT),
-            );
+            self.usual =
+                sample.clamp(self.usual.saturating_sub(DRIFT), self.usual.saturating_add(DRIFT));
         }
         self.slow_for = match (self.slow_for, self.evidence) {
             (_, 0) | (0, ..SLOW_SAMPLES) => 0,
@@ -151,11 +149,7 @@ impl RttBaseline {
     /// makes it [`Slowness::Rising`] again.
     #[must_use]
     pub fn doubted(self) -> Self {
-        Self {
-            evidence: self.evidence.min(SLOW_SAMPLES / 2 - 1),
-            slow_for: 0,
-            ..self
-        }
+        Self { evidence: self.evidence.min(SLOW_SAMPLES / 2 - 1), slow_for: 0, ..self }
     }
 
     /// Returns how the recent round-trip times compare with the baseline.
@@ -202,29 +196,13 @@ impl RttBaseline {
     /// Packs the baseline into one word; 0 if nothing was learnt.
     pub fn to_bits(self) -> u64 {
         let ([a, b], [c, d]) = (self.usual.to_le_bytes(), self.high.to_le_bytes());
-        u64::from_le_bytes([
-            a,
-            b,
-            c,
-            d,
-            self.seq,
-            self.learnt,
-            self.evidence,
-            self.slow_for,
-        ])
+        u64::from_le_bytes([a, b, c, d, self.seq, self.learnt, self.evidence, self.slow_for])
     }
 
     /// Returns the baseline of a word, see [`RttBaseline::to_bits`].
     pub const fn from_bits(bits: u64) -> Self {
         let [.., seq, learnt, evidence, slow_for] = bits.to_le_bytes();
-        Self {
-            usual: bits as u16,
-            high: (bits >> 16) as u16,
-            seq,
-            learnt,
-            evidence,
-            slow_for,
-        }
+        Self { usual: bits as u16, high: (bits >> 16) as u16, seq, learnt, evidence, slow_for }
     }
 }
 
@@ -256,33 +234,20 @@ mod tests {
         assert_eq!(slow(&runs), (29..149).collect::<Vec<_>>());
         let millis = |time: Option<Duration>| time.map(|time| (time.as_secs_f64() * 1e3).round());
         let trace = trace(&runs);
-        assert_eq!(
-            [trace[40].high(), trace[40].usual()].map(millis),
-            [Some(48.0), Some(9.0)]
-        );
-        assert_eq!(
-            [trace[219].high(), trace[219].usual()].map(millis),
-            [None, Some(48.0)]
-        );
+        assert_eq!([trace[40].high(), trace[40].usual()].map(millis), [Some(48.0), Some(9.0)]);
+        assert_eq!([trace[219].high(), trace[219].usual()].map(millis), [None, Some(48.0)]);
     }
 
     #[test]
     fn recovery_takes_as_long_as_the_rise() {
-        assert_eq!(
-            slow(&[(20, 9_000), (15, 48_000), (20, 9_000)]),
-            (29..44).collect::<Vec<_>>()
-        );
+        assert_eq!(slow(&[(20, 9_000), (15, 48_000), (20, 9_000)]), (29..44).collect::<Vec<_>>());
     }
 
     #[test]
     fn peaks_and_small_rises_are_not_slow() {
         assert_eq!(slow(&[(20, 9_000), (9, 900_000), (20, 9_000)]), [0; 0]);
         assert_eq!(slow(&[(20, 200), (50, 4_000)]), [0; 0], "within the margin");
-        assert_eq!(
-            slow(&[(20, 100_000), (50, 180_000)]),
-            [0; 0],
-            "within the factor"
-        );
+        assert_eq!(slow(&[(20, 100_000), (50, 180_000)]), [0; 0], "within the factor");
     }
 
     #[test]

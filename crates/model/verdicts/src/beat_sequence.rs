@@ -89,12 +89,7 @@ impl BeatSequence {
 
     /// Returns the last beat as if it were sent at `now`, for the [notes](crate::agent_note).
     pub const fn current(&self, now: Moment, host: HostHealth) -> Message {
-        Message {
-            time: self.time_at(now),
-            health: host.health,
-            boot: host.boot,
-            ..self.beat
-        }
+        Message { time: self.time_at(now), health: host.health, boot: host.boot, ..self.beat }
     }
 
     /// Continues the numbering of `before`, an earlier sequence of the same service. This also applies if the host was renamed, so a
@@ -179,10 +174,7 @@ mod tests {
 
     use super::*;
 
-    const HOST: HostHealth = HostHealth {
-        health: HEALTH_UNKNOWN,
-        boot: 7,
-    };
+    const HOST: HostHealth = HostHealth { health: HEALTH_UNKNOWN, boot: 7 };
 
     fn sequence() -> BeatSequence {
         BeatSequence::new("web-1", "nginx", Duration::from_secs(15), true, 9)
@@ -251,16 +243,9 @@ mod tests {
         assert!(matches!(elsewhere, Some(BeatAnswer::Acked(ack)) if ack.elsewhere));
         let refused = sequence.answer(&beat.refusal(BeatFate::Stranger), Moment(6));
         assert_eq!(refused, Some(BeatAnswer::Refused(BeatFate::Stranger)));
-        let unknown = Message {
-            target: 99,
-            ..beat.refusal(BeatFate::Stranger)
-        };
+        let unknown = Message { target: 99, ..beat.refusal(BeatFate::Stranger) };
         assert_eq!(sequence.answer(&unknown, Moment(6)), None);
-        assert_eq!(
-            sequence.next(Moment(7), HOST).seq,
-            2,
-            "which changes nothing"
-        );
+        assert_eq!(sequence.next(Moment(7), HOST).seq, 2, "which changes nothing");
     }
 
     #[test]

@@ -105,10 +105,7 @@ pub struct CheckFailure {
     pub output: Box<str>,
 }
 
-#[expect(
-    clippy::trivially_copy_pass_by_ref,
-    reason = "serde passes a reference"
-)]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 const fn is_zero(number: &u32) -> bool {
     *number == 0
 }
@@ -121,12 +118,7 @@ impl CheckFailure {
             let line = first_line(bytes, limit);
             line.replace('"', "'").replace('\\', "/").into()
         };
-        Self {
-            kind,
-            number,
-            program: line(program, MAX_PROGRAM),
-            output: line(output, MAX_OUTPUT),
-        }
+        Self { kind, number, program: line(program, MAX_PROGRAM), output: line(output, MAX_OUTPUT) }
     }
 
     /// Returns what two failures share if they differ only in their output.

@@ -26,10 +26,7 @@ const BEGINNINGS: [(&str, CauseKind); 10] = [
     ("silent together", CauseKind::MassFailure),
     (SERVICES_SILENT, CauseKind::ServiceSilent),
     ("the monitor cannot send pings", CauseKind::PingsUnsent),
-    (
-        "the monitor cannot receive its beats",
-        CauseKind::BeatsUnheard,
-    ),
+    ("the monitor cannot receive its beats", CauseKind::BeatsUnheard),
     ("its name does not resolve", CauseKind::NameUnresolved),
     ("too few monitors can tell", CauseKind::TooFewJudge),
     ("a restart was announced", CauseKind::RestartAnnounced),
@@ -77,9 +74,7 @@ pub fn complete(known: CauseFacts, words: &str) -> CauseFacts {
 
 /// Returns what reports and replays need to know of words that no row of today's table writes.
 fn guess(words: &str) -> CauseFacts {
-    let beginning = BEGINNINGS
-        .iter()
-        .find(|(start, _)| words.starts_with(start));
+    let beginning = BEGINNINGS.iter().find(|(start, _)| words.starts_with(start));
     match (beginning, between(words, "behind ", ", which is dead")) {
         (_, Some(parent)) => Cause::Behind(parent.into()).facts(),
         (Some(&(_, kind)), None) => kind.into(),
@@ -188,14 +183,11 @@ fn failed_probe(words: &str) -> Option<FailedProbe> {
     let (words, redirected_to) = (parts.next()?, parts.next().map(Arc::from));
     let failure = match words.strip_prefix("HTTP status ") {
         Some(status) => Failure::Status(status.parse().ok()?),
-        None => (0..100)
-            .map_while(Failure::from_number)
-            .find(|failure| failure.to_string() == words)?,
+        None => {
+            (0..100).map_while(Failure::from_number).find(|failure| failure.to_string() == words)?
+        }
     };
-    Some(FailedProbe {
-        failure,
-        redirected_to,
-    })
+    Some(FailedProbe { failure, redirected_to })
 }
 
 fn path_end(words: &str) -> Option<PathEnd> {
@@ -204,19 +196,11 @@ fn path_end(words: &str) -> Option<PathEnd> {
     Some(if words.starts_with("no router") {
         PathEnd::Start(router)
     } else if words.starts_with("the path ends after") {
-        PathEnd::After {
-            router,
-            hop: *hops.first()?,
-            before: hops.get(1).copied().zip(next),
-        }
+        PathEnd::After { router, hop: *hops.first()?, before: hops.get(1).copied().zip(next) }
     } else if words.starts_with("the path ends at") {
         PathEnd::Rejected(router, icmp_error(words)?)
     } else if words.starts_with("the path has a loop") {
-        PathEnd::Loop {
-            router,
-            hop: *hops.first()?,
-            through: next?,
-        }
+        PathEnd::Loop { router, hop: *hops.first()?, through: next? }
     } else {
         PathEnd::Host(router)
     })

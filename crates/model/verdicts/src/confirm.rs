@@ -57,11 +57,7 @@ pub struct Suspicion {
 impl ConfirmPolicy {
     /// Creates the policy of a class.
     pub fn new(late_after: u64, interval: u64, policy: Policy) -> Self {
-        Self {
-            late_after,
-            interval,
-            most: policy.dead_after - 1,
-        }
+        Self { late_after, interval, most: policy.dead_after - 1 }
     }
 
     /// Returns a new suspicion if `reason` warrants one in this ping state. `known` is the target's current suspicion, `seq` the
@@ -80,10 +76,7 @@ impl ConfirmPolicy {
             SuspicionReason::Missed => ping_state.state != State::Dead,
         };
         let is_known = known.is_some_and(|known| !known.is_over(newest));
-        (may_be && !is_known && newest < seq).then_some(Suspicion {
-            seq,
-            left: self.most,
-        })
+        (may_be && !is_known && newest < seq).then_some(Suspicion { seq, left: self.most })
     }
 }
 

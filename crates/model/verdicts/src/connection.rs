@@ -103,10 +103,7 @@ pub struct FailedProbe {
 
 impl From<Failure> for FailedProbe {
     fn from(failure: Failure) -> Self {
-        Self {
-            failure,
-            redirected_to: None,
-        }
+        Self { failure, redirected_to: None }
     }
 }
 
@@ -218,10 +215,7 @@ impl Failure {
     pub fn to_number(self) -> u16 {
         match self {
             Self::Status(status) => status,
-            _ => Self::NUMBERED
-                .iter()
-                .take_while(|&&other| other != self)
-                .count() as u16,
+            _ => Self::NUMBERED.iter().take_while(|&&other| other != self).count() as u16,
         }
     }
 

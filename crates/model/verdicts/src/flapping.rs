@@ -77,12 +77,7 @@ impl<K: Copy + Eq + Hash> FlapDamping<K> {
     pub fn note_outage(&mut self, who: K, state: State, now: Moment) -> bool {
         let penalty = self.0.entry(who).or_insert(Penalty {
             value: 0.0,
-            outages: RecentOutages {
-                count: 0,
-                as_zombie: 0,
-                first: now,
-                last: now,
-            },
+            outages: RecentOutages { count: 0, as_zombie: 0, first: now, last: now },
             is_flapping: false,
         });
         let value = (penalty.value(now) + 1.0).min(MAX_PENALTY);
@@ -152,11 +147,8 @@ mod tests {
             .collect();
         assert!(begins.len() <= 1, "it begins once");
         let end = outages * minutes;
-        let settled = (0..=60).find(|after| {
-            !damping
-                .settle(Moment((end + after) * MINUTE), |()| true)
-                .is_empty()
-        });
+        let settled = (0..=60)
+            .find(|after| !damping.settle(Moment((end + after) * MINUTE), |()| true).is_empty());
         assert_eq!(settled.is_some(), !begins.is_empty());
         begins.first().copied().zip(settled)
     }
@@ -188,11 +180,7 @@ mod tests {
             ([State::Critical, State::Dead], &missed, false),
             ([State::Up, State::Overloaded], &Cause::Late(300), false),
             ([State::Up, State::Unknown], &Cause::PingsUnsent, false),
-            (
-                [State::Up, State::Critical],
-                &Cause::RestartAnnounced,
-                false,
-            ),
+            ([State::Up, State::Critical], &Cause::RestartAnnounced, false),
         ] {
             assert_eq!(is_outage(change, cause), counts, "{change:?}: {cause}");
         }

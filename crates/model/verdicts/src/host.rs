@@ -55,11 +55,7 @@ impl ServiceSummary {
 pub fn opinion(pings: Option<State>, services: ServiceSummary, before: State) -> State {
     match pings {
         Some(answers @ (State::Up | State::Overloaded)) => match services {
-            ServiceSummary {
-                ended: true,
-                outlived: true,
-                ..
-            } => State::Zombie,
+            ServiceSummary { ended: true, outlived: true, .. } => State::Zombie,
             // The host has already outlived its service, and one lost ping does not change that.
             ServiceSummary { ended: true, .. } if before == State::Zombie => State::Zombie,
             // Host and service may have died together: the next pings decide.
@@ -74,15 +70,8 @@ pub fn opinion(pings: Option<State>, services: ServiceSummary, before: State) ->
 /// Returns the verdict by beats alone.
 fn of_beats(services: ServiceSummary) -> State {
     match services {
-        ServiceSummary {
-            ended: true,
-            up,
-            overdue,
-            ..
-        } if up || overdue => State::Zombie,
-        ServiceSummary {
-            up: true, loaded, ..
-        } if loaded => State::Overloaded,
+        ServiceSummary { ended: true, up, overdue, .. } if up || overdue => State::Zombie,
+        ServiceSummary { up: true, loaded, .. } if loaded => State::Overloaded,
         ServiceSummary { up: true, .. } => State::Up,
         ServiceSummary { overdue: true, .. } => State::Critical,
         ServiceSummary { unknown: true, .. } => State::Unknown,

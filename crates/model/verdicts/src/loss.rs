@@ -26,10 +26,7 @@ pub struct LossPolicy {
 impl LossPolicy {
     /// Returns the policy that recovers at a third of this threshold.
     pub const fn above(threshold: u8) -> Self {
-        Self {
-            threshold,
-            recovery: threshold / 3,
-        }
+        Self { threshold, recovery: threshold / 3 }
     }
 }
 

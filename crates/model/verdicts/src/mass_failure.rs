@@ -151,10 +151,7 @@ impl MassFailures {
 
     /// Returns the index in [`Self::suspects`] of the suspect that covers a location.
     pub fn suspect_at(&self, location: &Location) -> Option<usize> {
-        location
-            .parts()
-            .filter_map(|part| self.index_of(part))
-            .min()
+        location.parts().filter_map(|part| self.index_of(part)).min()
     }
 
     fn index_of(&self, part: SharedPart) -> Option<usize> {
@@ -177,9 +174,7 @@ impl MassFailures {
                 Reach::Silent => before.get(&host).copied(),
                 Reach::New | Reach::Answers => None,
             };
-            let counts = locations
-                .entry(location)
-                .or_insert_with(HostCounts::of_location);
+            let counts = locations.entry(location).or_insert_with(HostCounts::of_location);
             counts.add(reach, stopped);
             self.stopped.extend(stopped.map(|step| (host, step)));
         }
@@ -213,10 +208,7 @@ impl MassFailures {
         let [before, after] = self.parts.replace(location, change);
         for part in location.parts() {
             if let Some(index) = self.index_of(part) {
-                let silent = self.suspects[index]
-                    .silent
-                    .entry(location.group)
-                    .or_default();
+                let silent = self.suspects[index].silent.entry(location.group).or_default();
                 *silent = *silent + after - before;
                 self.changed.insert(index);
             }

@@ -86,9 +86,9 @@ impl MtuSearch {
         self.phase = match (self.phase, is_answered) {
             (_, true) if size == self.wanted => return Some(MtuResult::Passes),
             (Phase::AtLimit, true) => return Some(MtuResult::Limited(size)),
-            (Phase::Wanted, _) => self
-                .known
-                .map_or(Phase::Small, |known| self.between(known, known + 1)),
+            (Phase::Wanted, _) => {
+                self.known.map_or(Phase::Small, |known| self.between(known, known + 1))
+            }
             (Phase::AtLimit, false) if self.known.take().is_some() => {
                 (self.passes, self.fails) = (SMALL, self.wanted);
                 Phase::Small
@@ -104,11 +104,7 @@ impl MtuSearch {
 
     fn between(&mut self, passes: u16, fails: u16) -> Phase {
         (self.passes, self.fails) = (passes, fails);
-        if passes + 1 == fails {
-            Phase::AboveLimit
-        } else {
-            Phase::Bisect
-        }
+        if passes + 1 == fails { Phase::AboveLimit } else { Phase::Bisect }
     }
 }
 
@@ -137,10 +133,7 @@ mod tests {
 
     #[test]
     fn known_limit_is_only_checked() {
-        assert_eq!(
-            search(Some(1_400), |_, size| size <= 1_400),
-            (MtuResult::Limited(1_400), 17)
-        );
+        assert_eq!(search(Some(1_400), |_, size| size <= 1_400), (MtuResult::Limited(1_400), 17));
     }
 
     proptest! {

@@ -107,9 +107,7 @@ mod tests {
     use super::*;
 
     fn history(outcomes: impl IntoIterator<Item = bool>) -> PathHistory {
-        outcomes
-            .into_iter()
-            .fold(PathHistory::default(), PathHistory::with)
+        outcomes.into_iter().fold(PathHistory::default(), PathHistory::with)
     }
 
     proptest! {
@@ -143,11 +141,7 @@ mod tests {
         let found = worst(&[path(1), path(0), path(15), path(1)]);
         assert_eq!(found.map(|(place, _)| place), Some(2));
         assert_eq!(worst(&[path(3), path(1), path(8), path(2)]), None);
-        assert_eq!(
-            worst(&[path(0), path(0), path(6), path(0)]),
-            None,
-            "apart by less than 0.2"
-        );
+        assert_eq!(worst(&[path(0), path(0), path(6), path(0)]), None, "apart by less than 0.2");
     }
 
     #[test]

@@ -27,14 +27,8 @@ pub enum RejectionReason {
 
 impl RejectionReason {
     /// All reasons, in the order of the counters.
-    pub const ALL: [Self; 6] = [
-        Self::Port,
-        Self::Host,
-        Self::Network,
-        Self::Prohibited,
-        Self::TtlExceeded,
-        Self::Other,
-    ];
+    pub const ALL: [Self; 6] =
+        [Self::Port, Self::Host, Self::Network, Self::Prohibited, Self::TtlExceeded, Self::Other];
 
     /// Returns the value of the `reason` label.
     pub const fn name(self) -> &'static str {

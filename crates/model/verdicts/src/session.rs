@@ -161,10 +161,7 @@ impl CarriedSilence {
         let total = counted + self.0;
         match age {
             // It is unknown which restart hid a beat, so one whole session is excused.
-            None => (
-                counted + self.0.saturating_sub(limits.timeout),
-                Some(Self(total)),
-            ),
+            None => (counted + self.0.saturating_sub(limits.timeout), Some(Self(total))),
             Some(age) => {
                 let is_excused = self.0 > 0 || age.saturating_sub(counted) >= limits.interval;
                 (total.min(age), is_excused.then_some(Self(total.min(age))))
@@ -196,11 +193,7 @@ impl PlannedRestart {
     /// Returns until when the service may be silent, given the number of its newest beat; `Moment(0)` if no restart is announced.
     pub fn until(self, newest: u32) -> Moment {
         let (until, _) = self.own;
-        if self.is_announced_by(newest) {
-            until.max(self.others)
-        } else {
-            self.others
-        }
+        if self.is_announced_by(newest) { until.max(self.others) } else { self.others }
     }
 
     /// Returns whether the newest beat of the service, with this number, announced a restart.
@@ -225,10 +218,7 @@ impl PlannedRestart {
     #[must_use]
     pub fn by_clock(self, convert: impl Fn(Moment) -> Moment) -> Self {
         let (until, seq) = self.own;
-        Self {
-            own: (convert(until), seq),
-            others: convert(self.others),
-        }
+        Self { own: (convert(until), seq), others: convert(self.others) }
     }
 }
 
@@ -250,12 +240,7 @@ pub fn judge_polling(
     limits: SilenceLimits,
     recheck: u64,
 ) -> (State, Option<u64>) {
-    let Silence {
-        beat,
-        counted,
-        outage,
-        restarts,
-    } = silence;
+    let Silence { beat, counted, outage, restarts } = silence;
     let allowed = limits.timeout.max(limits.announced);
     if let Some(age) = beat
         && restarts
@@ -349,9 +334,7 @@ impl Senders {
     /// The caller must also compare it with the newest beat, unless it has remembered that.
     pub fn admit(&self, boot: u32, time: u64) -> bool {
         let mut boots = self.boots.iter().filter(|_| boot != 0);
-        boots
-            .find(|&&(known, _)| known == boot)
-            .is_none_or(|&(_, last)| is_later(time, last))
+        boots.find(|&&(known, _)| known == boot).is_none_or(|&(_, last)| is_later(time, last))
     }
 }
 

@@ -13,11 +13,7 @@ const STATE_WANTED: u8 = 64;
 /// Returns the query for these identities of a host and a service.
 pub fn query([host, service]: [u64; 2], epoch: u32, time: u64) -> Message {
     let query = Message::beat(host, service, 0, epoch, time).with_details();
-    Message {
-        flags: query.flags | STATE_WANTED,
-        health: HEALTH_UNKNOWN,
-        ..query
-    }
+    Message { flags: query.flags | STATE_WANTED, health: HEALTH_UNKNOWN, ..query }
 }
 
 /// Adds the state of a service to an answer, if that acknowledges such a query.

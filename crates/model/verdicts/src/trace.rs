@@ -100,11 +100,8 @@ impl Sweep {
                 if last != Some(router) {
                     self.routers.push(Some(router));
                 }
-                self.end = Some(if is_late {
-                    SweepEnd::Silence
-                } else {
-                    SweepEnd::Rejected(reason)
-                });
+                self.end =
+                    Some(if is_late { SweepEnd::Silence } else { SweepEnd::Rejected(reason) });
             }
             HopReply::Arrived => self.end = Some(SweepEnd::Host),
         }
@@ -178,16 +175,10 @@ impl PathEnd {
         Some(match end {
             SweepEnd::Host => return None,
             SweepEnd::Rejected(reason) => Self::Rejected(router, reason),
-            SweepEnd::Loop => Self::Loop {
-                router,
-                hop,
-                through: next_after(routers, hop)?,
-            },
+            SweepEnd::Loop => Self::Loop { router, hop, through: next_after(routers, hop)? },
             SweepEnd::Silence => {
                 // Prefer the hop number from the working path, because this sweep may have dropped silent routers.
-                let hop = before
-                    .and_then(|before| hop_of(before, router))
-                    .unwrap_or(hop);
+                let hop = before.and_then(|before| hop_of(before, router)).unwrap_or(hop);
                 let next = before.and_then(|before| next_after(before, hop));
                 match before {
                     Some(before) if next.is_none() && hop <= before.len() => Self::Host(router),
@@ -211,40 +202,22 @@ impl fmt::Display for PathEnd {
                     "no router on the path answers; when the path worked, the first hop was {before}"
                 )
             }
-            Self::After {
-                router,
-                hop,
-                before,
-            } => {
+            Self::After { router, hop, before } => {
                 write!(f, "the path ends after {router}, hop {hop}")?;
                 if let Some((hops, next)) = before {
-                    write!(
-                        f,
-                        " of {hops}; when the path worked, the next hop was {next}"
-                    )?;
+                    write!(f, " of {hops}; when the path worked, the next hop was {next}")?;
                 }
                 Ok(())
             }
             Self::Rejected(router, reason) => {
-                write!(
-                    f,
-                    "the path ends at {router}, which says {}",
-                    reason.words()
-                )
+                write!(f, "the path ends at {router}, which says {}", reason.words())
             }
-            Self::Loop {
-                router,
-                hop,
-                through,
-            } => write!(
+            Self::Loop { router, hop, through } => write!(
                 f,
                 "the path has a loop: from {router}, hop {hop}, through {through} back to {router}"
             ),
             Self::Host(router) => {
-                write!(
-                    f,
-                    "the path works up to {router}, the last router before it"
-                )
+                write!(f, "the path works up to {router}, the last router before it")
             }
         }
     }
@@ -286,10 +259,7 @@ mod tests {
         }
     }
 
-    #[expect(
-        clippy::unnecessary_wraps,
-        reason = "hops that answer are mixed with silent ones"
-    )]
+    #[expect(clippy::unnecessary_wraps, reason = "hops that answer are mixed with silent ones")]
     fn expired(hop: usize) -> Option<HopReply> {
         Some(HopReply::Expired(router(hop)))
     }
@@ -407,27 +377,15 @@ mod tests {
                 Some(&[1, 0, 3]),
                 "the path ends after 10.0.0.1, hop 1 of 4; when the path worked, the next hop was 10.0.0.3",
             ),
-            (
-                &[1, 2],
-                Some(&[1, 2]),
-                "the path works up to 10.0.0.2, the last router before it",
-            ),
-            (
-                &[1],
-                Some(&[1, 0]),
-                "the path works up to 10.0.0.1, the last router before it",
-            ),
+            (&[1, 2], Some(&[1, 2]), "the path works up to 10.0.0.2, the last router before it"),
+            (&[1], Some(&[1, 0]), "the path works up to 10.0.0.1, the last router before it"),
             (
                 &[1, 3],
                 Some(&[1, 2, 3, 4]),
                 "the path ends after 10.0.0.3, hop 3 of 5; when the path worked, the next hop was 10.0.0.4",
             ),
             (&[1, 0, 3], None, "the path ends after 10.0.0.3, hop 3"),
-            (
-                &[1, 2, 3],
-                Some(&[1]),
-                "the path ends after 10.0.0.3, hop 3",
-            ),
+            (&[1, 2, 3], Some(&[1]), "the path ends after 10.0.0.3, hop 3"),
             (
                 &[],
                 Some(&[1, 2]),
@@ -437,10 +395,6 @@ mod tests {
             assert_eq!(told(now, before).as_deref(), Some(expected));
         }
         assert_eq!(told(&[], None), None);
-        assert_eq!(
-            told(&[], Some(&[])),
-            None,
-            "a host on the monitor's own network"
-        );
+        assert_eq!(told(&[], Some(&[])), None, "a host on the monitor's own network");
     }
 }

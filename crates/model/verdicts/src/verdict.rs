@@ -140,12 +140,7 @@ pub struct Policy {
 
 impl Default for Policy {
     fn default() -> Self {
-        Self {
-            critical_after: 2,
-            dead_after: 3,
-            up_after: 1,
-            overload: Overload::default(),
-        }
+        Self { critical_after: 2, dead_after: 3, up_after: 1, overload: Overload::default() }
     }
 }
 
@@ -160,10 +155,7 @@ pub struct Overload {
 
 impl Default for Overload {
     fn default() -> Self {
-        Self {
-            cpu: u16::MAX,
-            memory: u16::MAX,
-        }
+        Self { cpu: u16::MAX, memory: u16::MAX }
     }
 }
 
@@ -221,13 +213,7 @@ impl PingState {
     #[must_use]
     #[inline]
     pub fn after(self, outcome: Outcome, policy: Policy) -> Self {
-        let Self {
-            state,
-            missed,
-            good,
-            late,
-            unsent,
-        } = self;
+        let Self { state, missed, good, late, unsent } = self;
         let outcome = match outcome {
             // Only hosts that are up can become overloaded by load; for others it is a pong in time.
             Outcome::Loaded if !state.is_up() => Outcome::Good,
@@ -236,37 +222,23 @@ impl PingState {
         let next = match outcome {
             Outcome::Good => Self {
                 good: good.saturating_add(1).min(policy.up_after),
-                late: if state == State::Dead {
-                    late.saturating_add(1)
-                } else {
-                    0
-                },
+                late: if state == State::Dead { late.saturating_add(1) } else { 0 },
                 ..Self::in_state(state)
             },
-            Outcome::Late | Outcome::Loaded => Self {
-                late: late.saturating_add(1),
-                ..Self::in_state(state)
-            },
-            Outcome::Missed => Self {
-                missed: missed.saturating_add(1),
-                late,
-                ..Self::in_state(state)
-            },
+            Outcome::Late | Outcome::Loaded => {
+                Self { late: late.saturating_add(1), ..Self::in_state(state) }
+            }
+            Outcome::Missed => {
+                Self { missed: missed.saturating_add(1), late, ..Self::in_state(state) }
+            }
             // An alert for a dead host must not end because the monitor has an outage, too.
             Outcome::Unsent if state == State::Dead => return self,
             Outcome::Unsent => {
                 let unsent = unsent.saturating_add(1);
                 let is_unknown = unsent >= policy.critical_after;
                 // An unknown target forgets its earlier outcomes: its next verdict needs new evidence.
-                let ping_state = if is_unknown {
-                    Self::in_state(State::Unknown)
-                } else {
-                    self
-                };
-                return Self {
-                    unsent,
-                    ..ping_state
-                };
+                let ping_state = if is_unknown { Self::in_state(State::Unknown) } else { self };
+                return Self { unsent, ..ping_state };
             }
         };
         next.judged(policy)
@@ -274,10 +246,7 @@ impl PingState {
 
     /// Returns a ping state without earlier outcomes.
     pub fn in_state(state: State) -> Self {
-        Self {
-            state,
-            ..Self::default()
-        }
+        Self { state, ..Self::default() }
     }
 
     #[inline]
@@ -301,16 +270,8 @@ impl PingState {
         };
         // Restart the count of late pongs when the target enters or leaves `dead`, and when a dead target misses a ping.
         let is_dead = state == State::Dead;
-        let late = if is_dead != was_dead || is_dead && self.missed > 0 {
-            0
-        } else {
-            self.late
-        };
-        Self {
-            state,
-            late,
-            ..self
-        }
+        let late = if is_dead != was_dead || is_dead && self.missed > 0 { 0 } else { self.late };
+        Self { state, late, ..self }
     }
 
     /// Returns whether it answers, and its last ping was answered in time.

@@ -113,8 +113,7 @@ impl WitnessReports {
 
     /// Returns whether a witness reached the target fewer than `dead_after` missed pings ago.
     pub fn proves_life(&self, dead_after: u32) -> bool {
-        self.reached
-            .is_some_and(|(_, since)| since.missed < dead_after)
+        self.reached.is_some_and(|(_, since)| since.missed < dead_after)
     }
 
     /// Returns the witnesses that reached it last.
@@ -166,10 +165,7 @@ mod tests {
             );
             testimony.proves_life(DEAD_AFTER)
         });
-        assert_eq!(
-            proofs.collect::<Vec<_>>(),
-            [false, true, true, true, true, true, false, false]
-        );
+        assert_eq!(proofs.collect::<Vec<_>>(), [false, true, true, true, true, true, false, false]);
         assert_eq!(testimony.names(), ["db-1".into()]);
     }
 
@@ -180,10 +176,7 @@ mod tests {
         testimony.ask(7, 3, 1, Moment(10));
         testimony.miss(2);
         report(&mut testimony, 6, WitnessResult::Reached);
-        assert!(
-            !testimony.proves_life(DEAD_AFTER),
-            "a report of another round"
-        );
+        assert!(!testimony.proves_life(DEAD_AFTER), "a report of another round");
         report(&mut testimony, 7, WitnessResult::Reached);
         for seq in [3, 4, 5] {
             testimony.miss(seq);

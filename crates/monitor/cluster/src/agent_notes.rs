@@ -174,9 +174,7 @@ mod tests {
         };
         let known = || (peer.0.check_failures).behind(&Cause::SessionEnded, &fleet, service);
 
-        (0..500)
-            .chain([key])
-            .for_each(|key| set(key, Some(&failure)));
+        (0..500).chain([key]).for_each(|key| set(key, Some(&failure)));
         let stream = &mut *observer.announcer(0);
         pass(stream, &peer);
         assert_eq!(known().as_deref(), Some(&failure));
@@ -206,10 +204,7 @@ mod tests {
     fn backlog_of_failures_does_not_wait_for_the_next_second() {
         let [observer, peer] = [(); 2].map(|()| AgentNoteTopic(sample().live));
         for key in 0..1_500 {
-            observer
-                .0
-                .check_failures
-                .set(key, Some(KnownFailure::default()));
+            observer.0.check_failures.set(key, Some(KnownFailure::default()));
         }
         let stream = &mut *observer.announcer(0);
         for has_backlog in [true, false] {
@@ -222,17 +217,10 @@ mod tests {
     fn peer_gets_each_step_of_a_restart() {
         let [observer, peer] = [(); 2].map(|()| AgentNoteTopic(sample().live));
         let stream = &mut *observer.announcer(0);
-        let steps = [
-            RestartPhase::Started,
-            RestartPhase::Succeeded,
-            RestartPhase::Failed,
-        ];
+        let steps = [RestartPhase::Started, RestartPhase::Succeeded, RestartPhase::Failed];
         let restarts = steps.map(|step| AgentRestart {
             service: ServiceId {
-                target: TargetId {
-                    group: "web".into(),
-                    target: "web-5".into(),
-                },
+                target: TargetId { group: "web".into(), target: "web-5".into() },
                 service: "app".into(),
             },
             step,

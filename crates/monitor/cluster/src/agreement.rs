@@ -118,10 +118,7 @@ impl Agreement {
         let is_resharded = self.share != share;
         (self.share, self.patience) = (share, patience);
         let before = std::mem::replace(&mut self.keys, keys.into());
-        let numbers = self
-            .keys
-            .numbers()
-            .map(|number| (self.keys[number], number));
+        let numbers = self.keys.numbers().map(|number| (self.keys[number], number));
         self.numbers = numbers.filter(|&(key, _)| key != NOBODY).collect();
         self.numbers.sort_unstable();
         self.opinions.resize_like(&self.keys);
@@ -147,11 +144,7 @@ impl Agreement {
             }
         }
         let keys = changed.iter().map(|&number| self.keys[number]);
-        let all = self
-            .numbers
-            .iter()
-            .take_while(|_| is_resharded)
-            .map(|&(key, _)| key);
+        let all = self.numbers.iter().take_while(|_| is_resharded).map(|&(key, _)| key);
         let extra = all.filter(|&key| !self.observes(key));
         for key in keys.chain(gone).chain(extra).collect::<Vec<_>>() {
             self.vote(key);
@@ -238,11 +231,7 @@ impl Agreement {
 
     /// Sets which monitors can judge, likewise.
     pub fn set_fit(&mut self, fit: MemberSet) -> Vec<u32> {
-        if self.votes.set_fit(fit) {
-            self.review(Changed::All(Vec::new()))
-        } else {
-            Vec::new()
-        }
+        if self.votes.set_fit(fit) { self.review(Changed::All(Vec::new())) } else { Vec::new() }
     }
 
     /// Sets the monitors whose lists differ from this one's, likewise.
@@ -250,10 +239,7 @@ impl Agreement {
         if !self.votes.set_differing(differing) {
             return Vec::new();
         }
-        let own = self
-            .keys
-            .numbers()
-            .filter(|&number| self.opinions[number].state != State::Up);
+        let own = self.keys.numbers().filter(|&number| self.opinions[number].state != State::Up);
         let recovered: Vec<_> = self.recovered.iter().copied().collect();
         if !self.votes.has_other_lists() {
             self.recovered.clear();
@@ -286,11 +272,7 @@ impl Agreement {
 
     /// Returns this monitor's opinion as it counts for the verdict.
     fn own_vote(&self, number: u32) -> HeldState {
-        if self.isolation.doubts(number) {
-            State::Unknown.into()
-        } else {
-            self.opinions[number]
-        }
+        if self.isolation.doubts(number) { State::Unknown.into() } else { self.opinions[number] }
     }
 
     fn review(&mut self, changed: Changed) -> Vec<u32> {
@@ -364,9 +346,7 @@ impl Agreement {
     /// Covers for the monitors whose lists differ. Returns whether the wanted share has changed.
     pub fn compare_lists(&mut self, members: &[MemberStatus], now: Moment) -> bool {
         self.handover.as_mut().is_some_and(|handover| {
-            let able = MemberSet::able(members)
-                .iter()
-                .filter(|&member| members[member].is_heard());
+            let able = MemberSet::able(members).iter().filter(|&member| members[member].is_heard());
             handover.cover(
                 able.chain([self.own]).collect(),
                 self.differences.update(members, self.own, now),
@@ -383,10 +363,8 @@ impl Agreement {
             let others = self.opinions_elsewhere(key, now).confirmed();
             if others.verdict(self.rules) == State::Dead {
                 self.inherited.insert(number);
-                self.opinions[number] = HeldState {
-                    state: State::Dead,
-                    is_alive: others.has_failed(),
-                };
+                self.opinions[number] =
+                    HeldState { state: State::Dead, is_alive: others.has_failed() };
                 self.vote(key);
             }
         }
@@ -445,10 +423,7 @@ impl Agreement {
     /// Returns what the others are to be told since the last time; `None`: nothing.
     pub fn take_news(&mut self) -> Option<Announcement> {
         let by = self.share.iter().flat_map(|share| share.by.clone());
-        let share = AnnouncedShare {
-            by: by.collect(),
-            is_judged: self.is_judged,
-        };
+        let share = AnnouncedShare { by: by.collect(), is_judged: self.is_judged };
         let share = (share != self.told).then_some(share);
         if let Some(share) = &share {
             self.told = share.clone();

@@ -108,9 +108,7 @@ impl Ballot {
             let state = match state {
                 NOT_OBSERVED => None,
                 state => Some(HeldState {
-                    state: *State::ALL
-                        .get(usize::from(state & !ALIVE))
-                        .unwrap_or(&State::Unknown),
+                    state: *State::ALL.get(usize::from(state & !ALIVE)).unwrap_or(&State::Unknown),
                     is_alive: state & ALIVE != 0,
                 }),
             };
@@ -119,10 +117,7 @@ impl Ballot {
         };
         is_valid.then(|| Self {
             is_complete: flags & 1 != 0,
-            share: AnnouncedShare {
-                by,
-                is_judged: flags & 2 != 0,
-            },
+            share: AnnouncedShare { by, is_judged: flags & 2 != 0 },
             votes: votes.iter().map(vote).collect(),
         })
     }

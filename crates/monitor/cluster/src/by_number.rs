@@ -17,11 +17,7 @@ impl<T: Copy + Default> ByNumber<T> {
     /// Returns the value of a row; the default if there is none.
     pub fn get(&self, number: u32) -> T {
         let (is_service, index) = self.locate(number);
-        let values = if is_service {
-            &self.services
-        } else {
-            &self.targets
-        };
+        let values = if is_service { &self.services } else { &self.targets };
         values.get(index).copied().unwrap_or_default()
     }
 
@@ -34,12 +30,7 @@ impl<T: Copy + Default> ByNumber<T> {
     /// Returns whether a row has a value.
     pub fn has(&self, number: u32) -> bool {
         let (is_service, index) = self.locate(number);
-        index
-            < if is_service {
-                self.services.len()
-            } else {
-                self.targets.len()
-            }
+        index < if is_service { self.services.len() } else { self.targets.len() }
     }
 
     /// Adds and removes values, so that it has the same rows as `other`.
@@ -63,11 +54,7 @@ impl<T> ByNumber<T> {
 /// The values of a fleet without services.
 impl<T> From<Vec<T>> for ByNumber<T> {
     fn from(targets: Vec<T>) -> Self {
-        Self {
-            targets,
-            services: Vec::new(),
-            first_service: u32::MAX,
-        }
+        Self { targets, services: Vec::new(), first_service: u32::MAX }
     }
 }
 

@@ -98,11 +98,7 @@ impl Lease {
 impl Election {
     /// Begins as the monitor with this name, which follows nobody yet.
     pub fn new(name: Arc<str>) -> Self {
-        Self {
-            name,
-            phase: ElectionPhase::Follow(None),
-            is_able: false,
-        }
+        Self { name, phase: ElectionPhase::Follow(None), is_able: false }
     }
 
     /// Sets whether this monitor may lead. Returns the lease to be revoked if it led, and may not any more.
@@ -169,10 +165,7 @@ impl Election {
         match &self.phase {
             ElectionPhase::Follow(leader) => Leadership::of(leader.clone()),
             ElectionPhase::Lead(lease, revision) if now < lease.until => {
-                let term = Term {
-                    token: Some(*revision),
-                    until: lease.until,
-                };
+                let term = Term { token: Some(*revision), until: lease.until };
                 Leadership::own(self.name.clone(), term)
             }
             ElectionPhase::Candidate(_) | ElectionPhase::Lead(..) => Leadership::default(),

@@ -67,11 +67,7 @@ impl EvidenceBoard {
     /// Adds or withdraws evidence of this monitor.
     pub fn set(&self, evidence: Evidence, key: u64, applies: bool) {
         let (mut known, entry) = (self.known(), (evidence, key));
-        let has_changed = if applies {
-            known.own.insert(entry)
-        } else {
-            known.own.remove(&entry)
-        };
+        let has_changed = if applies { known.own.insert(entry) } else { known.own.remove(&entry) };
         if has_changed {
             for unsent in known.unsent.values_mut() {
                 unsent.insert(entry);
@@ -83,18 +79,13 @@ impl EvidenceBoard {
     pub fn monitors_with(&self, evidence: Evidence, key: u64) -> MemberSet {
         let known = self.known();
         let all = known.peers.iter().chain([(&known.own_number, &known.own)]);
-        all.filter(|(_, set)| set.contains(&(evidence, key)))
-            .map(|(&monitor, _)| monitor)
-            .collect()
+        all.filter(|(_, set)| set.contains(&(evidence, key))).map(|(&monitor, _)| monitor).collect()
     }
 
     /// Returns whether another monitor has this evidence.
     pub fn has_peer_with(&self, evidence: Evidence, key: u64) -> bool {
         let known = self.known();
-        known
-            .peers
-            .values()
-            .any(|set| set.contains(&(evidence, key)))
+        known.peers.values().any(|set| set.contains(&(evidence, key)))
     }
 
     /// Returns the keys for which a peer has [`Evidence::NameMatched`], some of them repeatedly.
@@ -138,11 +129,7 @@ impl Announcer for EvidenceAnnouncer<'_> {
         let mut news = Vec::new();
         for ((evidence, evidence_applies), keys) in self.take_changes() {
             news.extend(keys.chunks(MAX_KEYS).map(|keys| {
-                let carried = Carried {
-                    evidence,
-                    evidence_applies,
-                    evidence_keys: keys.to_vec(),
-                };
+                let carried = Carried { evidence, evidence_applies, evidence_keys: keys.to_vec() };
                 carry(maintenance, &carried)
             }));
         }

@@ -140,12 +140,7 @@ impl Cluster {
         };
         let thread = supervisor::spawn("cluster", Duty::Vital, run);
         let thread = thread.context("starting the cluster's thread")?;
-        Ok(Self {
-            votes,
-            members,
-            own,
-            _thread: thread.into(),
-        })
+        Ok(Self { votes, members, own, _thread: thread.into() })
     }
 
     /// Tells the others what this monitor's targets are called.
@@ -164,10 +159,7 @@ impl Cluster {
 
     /// Tells another monitor the newest beat of a service.
     pub fn tell_beat(&self, to: usize, beat: HeardBeat) {
-        self.announce(Announcement {
-            beats: vec![(to, beat)],
-            ..Announcement::default()
-        });
+        self.announce(Announcement { beats: vec![(to, beat)], ..Announcement::default() });
     }
 
     /// Tells the others what this monitor observes and holds.
@@ -226,9 +218,7 @@ impl VoteExchange {
     }
 
     fn broadcast(&self) -> MutexGuard<'_, Broadcast> {
-        self.broadcast
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.broadcast.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn update(&self, member: usize, update: impl FnOnce(&mut MemberStatus)) {
@@ -244,11 +234,7 @@ impl VoteExchange {
     }
 
     fn reporter(&self) -> Reporter {
-        Reporter::new(
-            self.membership.clone(),
-            self.members.clone(),
-            self.metrics.clone(),
-        )
+        Reporter::new(self.membership.clone(), self.members.clone(), self.metrics.clone())
     }
 
     /// Tells one other monitor, whenever it can be reached.
@@ -307,11 +293,7 @@ impl VoteExchange {
         self.broadcast().connect(to);
         let mut keys = self.membership.keys.subscribe();
         let (mut announced, mut maintenance) = (None, AnnouncedMaintenance::default());
-        let mut announcers: Vec<_> = self
-            .topics
-            .iter()
-            .map(|topic| topic.announcer(to))
-            .collect();
+        let mut announcers: Vec<_> = self.topics.iter().map(|topic| topic.announcer(to)).collect();
         while keys.borrow_and_update()[0] == stream.key() {
             let own = self.members.borrow()[self.membership.own].clone();
             if announced.as_ref() != Some(&own) {
@@ -367,10 +349,7 @@ impl VoteExchange {
         self.update(from, MemberStatus::open_stream);
         self.topics.iter().for_each(|topic| topic.open_stream(from));
         (self.on_message)(PeerMessage::Silence(from));
-        tracing::info!(
-            "monitor {} is connected",
-            self.membership.members[from].name
-        );
+        tracing::info!("monitor {} is connected", self.membership.members[from].name);
         let Err(error) = self.receive_ballots(from, &mut *stream, is_last).await;
         if is_last() {
             let has_closed = !error.is::<Elapsed>();
@@ -427,9 +406,8 @@ impl VoteExchange {
         let (key, mut has_warned) = (stream.key(), false);
         loop {
             let since = Instant::now();
-            let message = timeout(SILENCE, stream.receive())
-                .await
-                .context("no message for 3 s")??;
+            let message =
+                timeout(SILENCE, stream.receive()).await.context("no message for 3 s")??;
             // What waited while this process was stopped is old.
             anyhow::ensure!(since.elapsed() < SILENCE, "no message for 3 s");
             let is_valid = self.membership.keys.borrow().contains(&key);
@@ -454,12 +432,7 @@ impl VoteExchange {
             self.set_heard(from, at + SILENCE.as_nanos() as u64);
             self.metrics.received.inc_by(ballot.votes.len() as u64);
             let permit = self.waiting.clone().acquire_owned().await?;
-            (self.on_message)(PeerMessage::Ballot {
-                from,
-                ballot,
-                at,
-                permit,
-            });
+            (self.on_message)(PeerMessage::Ballot { from, ballot, at, permit });
         }
     }
 }

@@ -163,10 +163,7 @@ struct Carried {
 impl Faults {
     /// Sets what is wrong with a part of this monitor; `None`: nothing.
     pub fn set(&self, source: FaultSource, text: Option<String>) {
-        self.replace(
-            Source::Part(source),
-            text.map(|text| (None, text)).into_iter(),
-        );
+        self.replace(Source::Part(source), text.map(|text| (None, text)).into_iter());
     }
 
     /// Sets which hosts' heartbeats cannot be told from those of a namesake; `None`: no host's.
@@ -176,9 +173,7 @@ impl Faults {
 
     /// Returns whether any monitor reports namesakes at `now`.
     pub fn has_namesakes(&self, now: Moment) -> bool {
-        self.all(now)
-            .iter()
-            .any(|fault| fault.cause == Source::Namesakes.cause())
+        self.all(now).iter().any(|fault| fault.cause == Source::Namesakes.cause())
     }
 
     /// Sets all faults of a part of this monitor, each with the details that follow its title.
@@ -200,9 +195,7 @@ impl Faults {
         for (subject, text) in faults {
             let key = (subject, source);
             let line = text.lines().next().unwrap_or_default();
-            let since = before
-                .get(&key)
-                .map_or_else(clock::monotonic, |&(_, since)| since);
+            let since = before.get(&key).map_or_else(clock::monotonic, |&(_, since)| since);
             own.insert(key, (line.chars().take(MAX_TEXT).collect(), since));
         }
     }
@@ -220,18 +213,15 @@ impl Faults {
 
     fn own(&self, now: Moment) -> Vec<Fault> {
         let known = self.known();
-        let own = known
-            .own
-            .iter()
-            .map(|((subject, source), (text, since))| Fault {
-                subject: subject.clone(),
-                cause: source.cause().to_owned(),
-                text: match &known.own_name {
-                    Some(name) => format!("monitor {name}: {text}"),
-                    None => text.clone(),
-                },
-                is_due: now >= *since + source.allowance(),
-            });
+        let own = known.own.iter().map(|((subject, source), (text, since))| Fault {
+            subject: subject.clone(),
+            cause: source.cause().to_owned(),
+            text: match &known.own_name {
+                Some(name) => format!("monitor {name}: {text}"),
+                None => text.clone(),
+            },
+            is_due: now >= *since + source.allowance(),
+        });
         own.collect()
     }
 
@@ -270,11 +260,7 @@ impl Topic for Faults {
     }
 
     fn announcer(&self, _to: usize) -> Box<dyn Announcer + '_> {
-        Box::new(FaultAnnouncer {
-            faults: self,
-            sent: Vec::new(),
-            next_repeat: Moment(0),
-        })
+        Box::new(FaultAnnouncer { faults: self, sent: Vec::new(), next_repeat: Moment(0) })
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
@@ -305,11 +291,9 @@ mod tests {
 
     #[test]
     fn fault_reports_the_allowance_of_its_source() {
-        for (source, seconds) in [
-            (FaultSource::Overload, 45),
-            (FaultSource::Reload, 60),
-            (FaultSource::Lists, 600),
-        ] {
+        for (source, seconds) in
+            [(FaultSource::Overload, 45), (FaultSource::Reload, 60), (FaultSource::Lists, 600)]
+        {
             let faults = Faults::default();
             faults.set(source, Some("text".into()));
             let allowance = faults.all(clock::monotonic())[0].allowance();
@@ -323,9 +307,7 @@ mod tests {
         let mut announcer = sender.announcer(0);
         let mut exchange = || {
             for message in announcer.news(&Maintenance::default()) {
-                receiver
-                    .hear(&TopicMessage::parse(1, &message).unwrap())
-                    .unwrap();
+                receiver.hear(&TopicMessage::parse(1, &message).unwrap()).unwrap();
             }
             receiver.all(clock::monotonic())
         };
@@ -347,9 +329,7 @@ mod tests {
         sender.set(FaultSource::Notifications, Some("refused".into()));
         let message = sender.announcer(0).news(&Maintenance::default()).remove(0);
         assert!(message.len() < 60_000);
-        receiver
-            .hear(&TopicMessage::parse(1, &message).unwrap())
-            .unwrap();
+        receiver.hear(&TopicMessage::parse(1, &message).unwrap()).unwrap();
         let heard = receiver.all(clock::monotonic());
         assert_eq!(heard[0].cause, "notifications");
         assert_eq!(heard[1].subject.as_ref().unwrap().id, "0");

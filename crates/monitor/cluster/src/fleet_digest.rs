@@ -64,10 +64,7 @@ impl FleetDigest {
     /// Returns the groups that another monitor lists differently.
     pub fn differing<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Arc<str>> {
         let only_there = other.0.keys().filter(|name| !self.0.contains_key(*name));
-        self.0
-            .keys()
-            .chain(only_there)
-            .filter(|name| self.0.get(*name) != other.0.get(*name))
+        self.0.keys().chain(only_there).filter(|name| self.0.get(*name) != other.0.get(*name))
     }
 
     /// Describes how the fleet of another monitor differs from this one.
@@ -86,15 +83,11 @@ impl FleetDigest {
                     "{separator}group {name:?} has {there} there and does not exist here"
                 ),
                 (here, there) if here == there => {
-                    write!(
-                        text,
-                        "{separator}group {name:?} has {here} with other names"
-                    )
+                    write!(text, "{separator}group {name:?} has {here} with other names")
                 }
-                (here, there) => write!(
-                    text,
-                    "{separator}group {name:?} has {here} here and {there} there"
-                ),
+                (here, there) => {
+                    write!(text, "{separator}group {name:?} has {here} here and {there} there")
+                }
             };
         }
         if names.len() > MAX_NAMED {
@@ -121,10 +114,8 @@ impl FleetDigest {
             let (name, rest) = rest.split_at_checked(length.into())?;
             let (&targets, rest) = rest.split_first_chunk()?;
             let (&sum, rest) = rest.split_first_chunk()?;
-            let group = GroupDigest {
-                targets: u32::from_be_bytes(targets),
-                sum: u64::from_be_bytes(sum),
-            };
+            let group =
+                GroupDigest { targets: u32::from_be_bytes(targets), sum: u64::from_be_bytes(sum) };
             groups.insert(str::from_utf8(name).ok()?.into(), group);
             bytes = rest;
         }

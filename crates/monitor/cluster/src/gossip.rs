@@ -110,19 +110,10 @@ impl Gossip {
     ///
     /// `start` has to be higher than any number that this monitor has used before, such as µs since 1970.
     pub fn new(own: u64, others: &[u64], start: u64, seed: u64) -> Self {
-        let run = Run {
-            since: start,
-            ..Run::unknown(own, NOWHERE)
-        };
+        let run = Run { since: start, ..Run::unknown(own, NOWHERE) };
         let configured = |&name: &u64| {
             let configured = Some(Vec::new());
-            (
-                name,
-                GossipPeer {
-                    configured,
-                    ..GossipPeer::default()
-                },
-            )
+            (name, GossipPeer { configured, ..GossipPeer::default() })
         };
         let config = config();
         let rng = SmallRng::seed_from_u64(seed);
@@ -148,9 +139,7 @@ impl Gossip {
 
     /// Tells whether another monitor takes part.
     pub fn presence(&self, name: u64) -> Presence {
-        self.peers
-            .get(&name)
-            .map_or_else(Presence::default, |peer| peer.presence)
+        self.peers.get(&name).map_or_else(Presence::default, |peer| peer.presence)
     }
 
     /// Returns whether messages of another monitor arrive here at `now`. Without them it is still live if others reach it.
@@ -230,11 +219,7 @@ impl Gossip {
     /// Does what is due at `now`, and returns when to call this again.
     pub fn turn(&mut self, now: Moment) -> Moment {
         self.postpone_after_pause(now);
-        while let Some(timer) = self
-            .timers
-            .first_entry()
-            .filter(|timer| timer.key().0 <= now)
-        {
+        while let Some(timer) = self.timers.first_entry().filter(|timer| timer.key().0 <= now) {
             // It only fails for a probe that was interrupted, and then starts the next one.
             let _ = self.foca.handle_timer(timer.remove(), &mut self.runtime);
             self.collect(now);
@@ -242,11 +227,7 @@ impl Gossip {
         if self.announce_at <= now {
             self.announce_at = now + ANNOUNCE;
             self.sent.turn();
-            self.unanswered = if self.is_known {
-                0
-            } else {
-                self.unanswered + 1
-            };
+            self.unanswered = if self.is_known { 0 } else { self.unanswered + 1 };
             if self.unanswered >= UNANSWERED {
                 // With a new identity foca waits for a message before it probes anybody. None comes if all others are gone.
                 let nothing = std::iter::empty();
@@ -261,10 +242,7 @@ impl Gossip {
 
     /// Tells the others that this monitor has been stopped by its operator.
     pub fn leave(&mut self, now: Moment) {
-        let everybody = Config {
-            num_indirect_probes: NonZeroUsize::MAX,
-            ..self.config.clone()
-        };
+        let everybody = Config { num_indirect_probes: NonZeroUsize::MAX, ..self.config.clone() };
         let _ = self.foca.set_config(everybody);
         self.change_run(true);
         let _ = self.foca.leave_cluster(&mut self.runtime);
@@ -278,11 +256,7 @@ impl Gossip {
 
     /// Takes a new identity, which wins over all that this monitor had before.
     fn change_run(&mut self, has_left: bool) {
-        let run = Run {
-            since: self.sent.last() + 1,
-            has_left,
-            ..*self.foca.identity()
-        };
+        let run = Run { since: self.sent.last() + 1, has_left, ..*self.foca.identity() };
         let _ = self.foca.change_identity(run, &mut self.runtime);
         self.is_known = false;
     }
@@ -293,9 +267,8 @@ impl Gossip {
         let late = first.map_or(0, |(&(due, _), _)| now.since(due));
         if late > MAX_DELAY {
             let timers = std::mem::take(&mut self.timers).into_iter();
-            self.timers = timers
-                .map(|((due, number), timer)| ((due + late, number), timer))
-                .collect();
+            self.timers =
+                timers.map(|((due, number), timer)| ((due + late, number), timer)).collect();
         }
     }
 
@@ -404,8 +377,7 @@ impl Gossip {
             // An announcement has no `since`, and tries all addresses.
             let address = peer.address.filter(|_| to.since != 0).unwrap_or(to.address);
             let numbers = [self.sent.next(), peer.received.highest()].map(u64::to_be_bytes);
-            self.outbox
-                .push((address, [&numbers.concat(), &message[..]].concat()));
+            self.outbox.push((address, [&numbers.concat(), &message[..]].concat()));
         }
     }
 

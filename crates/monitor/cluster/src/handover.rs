@@ -40,10 +40,7 @@ pub struct Handover {
 impl Handover {
     /// Begins as if all these monitors were there: which of them are is known in a moment.
     pub fn new(monitors: Arc<[u64]>, own: usize, observers: u8) -> Self {
-        let all = Assignment {
-            observers,
-            members: monitors.clone(),
-        };
+        let all = Assignment { observers, members: monitors.clone() };
         Self {
             share: Arc::new(TargetShare::new(monitors[own], vec![all])),
             members: (0..monitors.len()).collect(),
@@ -58,10 +55,7 @@ impl Handover {
     pub fn standby(monitors: Arc<[u64]>, own: usize) -> Self {
         let mut handover = Self::new(monitors, own, 1);
         handover.members = [own].into_iter().collect();
-        handover.share = Arc::new(TargetShare::new(
-            handover.monitors[own],
-            vec![handover.view()],
-        ));
+        handover.share = Arc::new(TargetShare::new(handover.monitors[own], vec![handover.view()]));
         handover
     }
 
@@ -89,11 +83,7 @@ impl Handover {
         }
         let before = &self.share.by;
         let is_settled = now.since(self.since) >= SETTLED;
-        let view = if is_settled {
-            self.view()
-        } else {
-            before[before.len() - 1].clone()
-        };
+        let view = if is_settled { self.view() } else { before[before.len() - 1].clone() };
         let has_judged = |member| {
             if member == self.own {
                 is_judged && before.contains(&view)
@@ -105,11 +95,7 @@ impl Handover {
         let expected: Vec<_> = votes.assignments().collect();
         let is_kept = |by: &&Assignment| !has_moved || expected.contains(by);
         let mut by: Vec<Assignment> = Vec::new();
-        for other in before
-            .iter()
-            .filter(is_kept)
-            .chain(expected.iter().copied())
-        {
+        for other in before.iter().filter(is_kept).chain(expected.iter().copied()) {
             if *other != view && !by.contains(other) {
                 by.push(other.clone());
             }
@@ -149,9 +135,6 @@ impl Handover {
 
     fn assignment(&self, members: MemberSet) -> Assignment {
         let members = members.iter().map(|member| self.monitors[member]);
-        Assignment {
-            observers: self.observers,
-            members: members.collect(),
-        }
+        Assignment { observers: self.observers, members: members.collect() }
     }
 }

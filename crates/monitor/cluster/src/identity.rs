@@ -31,10 +31,7 @@ impl Announcer for IdentityAnnouncer<'_> {
 
 impl Topic for ClusterIdentity {
     fn announcer(&self, _to: usize) -> Box<dyn Announcer + '_> {
-        Box::new(IdentityAnnouncer {
-            identity: self,
-            announced: None,
-        })
+        Box::new(IdentityAnnouncer { identity: self, announced: None })
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {

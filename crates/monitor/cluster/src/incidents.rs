@@ -84,22 +84,16 @@ impl AnnouncedIncidents {
         let mut records: Vec<_> = announcements.iter().filter(&mut is_unrecorded).collect();
         records.extend(current.ended().filter(is_unrecorded).take(BACKLOG_STEP));
         let headlines = announcements.iter().map(|incident| &incident.headline);
-        let new = headlines.filter(|headline| {
-            self.told
-                .insert((headline.id.clone(), headline.ended.is_some()))
-        });
-        let records = records
-            .into_iter()
-            .map(|ended| Content::EndedIncident(ended));
+        let new = headlines
+            .filter(|headline| self.told.insert((headline.id.clone(), headline.ended.is_some())));
+        let records = records.into_iter().map(|ended| Content::EndedIncident(ended));
         let waiting = (!waiting.is_empty()).then_some(Content::Unannounced(&waiting));
         let messages = waiting
             .into_iter()
             .chain(records)
             .chain(new.map(Content::Incident))
             .map(|content| carry(maintenance, &content));
-        messages
-            .filter(|message| message.len() <= Ballot::MOST_BYTES)
-            .collect()
+        messages.filter(|message| message.len() <= Ballot::MOST_BYTES).collect()
     }
 }
 
@@ -163,10 +157,7 @@ mod tests {
         let news = told.news(&own, &decisions);
         assert!(told.news(&own, &decisions).is_empty());
 
-        let (message, now) = (
-            TopicMessage::parse(0, &news[0]).unwrap(),
-            clock::monotonic(),
-        );
+        let (message, now) = (TopicMessage::parse(0, &news[0]).unwrap(), clock::monotonic());
         Topic::hear(&other, &message).unwrap();
         assert_eq!(other.peers(now), [incident("a").headline]);
         let as_hold = maintenance::hear(&message.fields.unwrap(), &decisions, SystemTime::now());

@@ -88,9 +88,7 @@ impl Isolation {
     }
 
     pub fn doubts(&self, number: u32) -> bool {
-        self.silent
-            .get(&number)
-            .is_some_and(|silence| silence.is_doubted)
+        self.silent.get(&number).is_some_and(|silence| silence.is_doubted)
     }
 
     /// Returns whether the last scan left any host in doubt.

@@ -72,11 +72,7 @@ impl Candidacy {
                 tokio::spawn(supervisor::periodic("election", Duty::Vital, elect))
             }
         };
-        Ok(Self {
-            leadership,
-            task,
-            resign,
-        })
+        Ok(Self { leadership, task, resign })
     }
 
     /// Returns who leads, and follows it.
@@ -94,11 +90,7 @@ impl Candidacy {
 /// Returns the monitors that may lead: none if this one does not hear most of them.
 fn able(members: &Members) -> MemberSet {
     let heard = members.iter().filter(|member| member.is_heard()).count();
-    if heard > members.len() / 2 {
-        MemberSet::able(members)
-    } else {
-        MemberSet::default()
-    }
+    if heard > members.len() / 2 { MemberSet::able(members) } else { MemberSet::default() }
 }
 
 /// Returns the number of the monitor that leads by gossip: all that know the same of each other elect the same.

@@ -114,11 +114,7 @@ impl Membership {
 
     /// Returns which targets this monitor observes when it starts; `None`: all.
     pub fn first_share(&self) -> Option<Arc<TargetShare>> {
-        let VotingRules {
-            monitors,
-            observers,
-            ..
-        } = self.rules;
+        let VotingRules { monitors, observers, .. } = self.rules;
         let identities = self.identities().into();
         let begin = if self.is_standby {
             Handover::standby(identities, self.own)

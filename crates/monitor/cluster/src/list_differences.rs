@@ -54,12 +54,7 @@ struct Difference {
 
 impl Difference {
     const fn new([ours, theirs]: [Option<GroupDigest>; 2], now: Moment) -> Self {
-        Self {
-            since: now,
-            ours,
-            theirs,
-            missed: None,
-        }
+        Self { since: now, ours, theirs, missed: None }
     }
 
     fn observe(&mut self, [ours, theirs]: [Option<GroupDigest>; 2], now: Moment) {
@@ -73,8 +68,7 @@ impl Difference {
 
     /// A peer that merely refreshes at other times misses only one refresh.
     fn is_stale(&self) -> bool {
-        self.missed
-            .is_some_and(|(first, last)| last >= first + LARGE_DELAY)
+        self.missed.is_some_and(|(first, last)| last >= first + LARGE_DELAY)
     }
 }
 
@@ -99,10 +93,8 @@ impl ListDifferences {
         );
         let fleet = members[own].fleet.clone().unwrap_or_default();
         let size = |group: &str| fleet.targets(group);
-        let mut groups: Vec<_> = by_group(members, own)
-            .into_iter()
-            .filter(|(group, _)| size(group) > 0)
-            .collect();
+        let mut groups: Vec<_> =
+            by_group(members, own).into_iter().filter(|(group, _)| size(group) > 0).collect();
         groups.sort_by_key(|(group, _)| size(group));
         let mut total = 0;
         for (group, peers) in groups {
@@ -158,10 +150,7 @@ fn large_group_moves_late_and_only_to_a_majority() {
         let mut differences = ListDifferences::default();
         assert!(differences.update(&members, own, Moment(0)).is_empty());
         let groups = differences.update(&members, own, Moment(0) + Duration::from_secs(seconds));
-        groups
-            .into_values()
-            .flat_map(MemberSet::iter)
-            .collect::<Vec<_>>()
+        groups.into_values().flat_map(MemberSet::iter).collect::<Vec<_>>()
     };
     assert_eq!(covered(100, 0, 3), [2]);
     assert_eq!(covered(100, 2, 3), [0, 1]);

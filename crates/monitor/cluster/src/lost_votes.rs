@@ -79,10 +79,7 @@ mod tests {
             ("dead dead zombie, dead dead, dead dead pending", true),
             ("zombie zombie up, zombie zombie", true),
             ("dead dead up, dead dead critical, dead dead", false),
-            (
-                "dead dead up, dead dead, dead dead up, dead dead dead",
-                false,
-            ),
+            ("dead dead up, dead dead, dead dead up, dead dead dead", false),
             ("up up up, up up, dead dead", false),
             ("dead dead up, dead up", false),
             ("critical critical up, critical critical", true),

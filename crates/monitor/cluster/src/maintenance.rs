@@ -40,10 +40,7 @@ pub struct MaintenanceMessage {
 impl MaintenanceMessage {
     /// Returns a message that changes nothing.
     pub fn repeating(hold: Hold, now: SystemTime) -> Self {
-        Self {
-            decision: OperatorDecision::Actions(hold),
-            clock: Some(millis(now)),
-        }
+        Self { decision: OperatorDecision::Actions(hold), clock: Some(millis(now)) }
     }
 }
 
@@ -73,9 +70,8 @@ impl AnnouncedMaintenance {
                 && !self.windows.iter().any(|old| Arc::ptr_eq(old, window))
         };
         let new = windows.iter().filter(is_new);
-        let mut news: Vec<_> = new
-            .map(|window| OperatorDecision::Maintenance((**window).clone()))
-            .collect();
+        let mut news: Vec<_> =
+            new.map(|window| OperatorDecision::Maintenance((**window).clone())).collect();
         // A repeated hold changes nothing, so it can carry the clock: older versions reject new kinds of messages.
         let age = self.sent.and_then(|sent| now.duration_since(sent).ok());
         if hold != self.hold || age.is_none_or(|age| age >= CLOCK_INTERVAL) {
@@ -120,9 +116,7 @@ pub fn hear(
 }
 
 fn millis(time: SystemTime) -> i64 {
-    time.duration_since(UNIX_EPOCH)
-        .unwrap_or_default()
-        .as_millis() as i64
+    time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64
 }
 
 /// Rounds an offset in ms.

@@ -147,11 +147,7 @@ impl MemberStatus {
     pub fn end_stream(&mut self, has_closed: bool) {
         // It may regain a majority unheard, and then two monitors would lead.
         self.hears_majority = true;
-        self.stream = if has_closed {
-            VoteStream::Closed
-        } else {
-            VoteStream::Silent
-        };
+        self.stream = if has_closed { VoteStream::Closed } else { VoteStream::Silent };
         self.update_live();
     }
 
@@ -179,18 +175,12 @@ impl MemberStatus {
     /// byte 3… the digest of its fleet
     /// ```
     pub fn encode(&self) -> Vec<u8> {
-        let reasons = self
-            .reasons
-            .iter()
-            .fold(0, |bits, &reason| bits | 1 << reason as u8);
+        let reasons = self.reasons.iter().fold(0, |bits, &reason| bits | 1 << reason as u8);
         let hears_beats = if self.hears_beats { HEARS_BEATS } else { 0 };
         let in_minority = if self.hears_majority { 0 } else { IN_MINORITY };
         let confirms_up = if self.confirms_up { CONFIRMS_UP } else { 0 };
-        let mut message = vec![
-            STATUS,
-            self.is_sound().into(),
-            reasons | hears_beats | in_minority | confirms_up,
-        ];
+        let mut message =
+            vec![STATUS, self.is_sound().into(), reasons | hears_beats | in_minority | confirms_up];
         if let Some(fleet) = &self.fleet {
             fleet.encode(&mut message);
         }
@@ -235,9 +225,7 @@ impl MemberSet {
         let differs = |member: &MemberStatus| {
             member.is_heard() && member.confirms_up && member.fleet != members[own].fleet
         };
-        (0..members.len())
-            .filter(|&member| differs(&members[member]))
-            .collect()
+        (0..members.len()).filter(|&member| differs(&members[member])).collect()
     }
 
     /// Tells whether a monitor is in the set.
@@ -266,11 +254,7 @@ impl FromIterator<usize> for MemberSet {
 
 #[test]
 fn minority_looks_unfit_only_to_older_releases() {
-    let message = MemberStatus {
-        hears_majority: false,
-        ..MemberStatus::default()
-    }
-    .encode();
+    let message = MemberStatus { hears_majority: false, ..MemberStatus::default() }.encode();
     assert_eq!(message, [STATUS, 0, IN_MINORITY]);
     let mut heard = MemberStatus::default();
     assert!(heard.update(&message) && heard.is_fit && !heard.is_sound());

@@ -50,10 +50,7 @@ impl ClusterMetrics {
             "Votes told to other monitors, and heard from them.",
         );
         let votes = register(registry, IntCounterVec::new(votes, &["direction"]));
-        let members = Opts::new(
-            "heartprobe_cluster_members",
-            "Monitors of the cluster by state.",
-        );
+        let members = Opts::new("heartprobe_cluster_members", "Monitors of the cluster by state.");
         let members = register(registry, IntGaugeVec::new(members, &["state"]));
         let datagrams = Opts::new(
             "heartprobe_cluster_datagrams_total",
@@ -145,15 +142,10 @@ impl ClusterMetrics {
 
 /// Shows whether this monitor leads its cluster. `leads` is asked at each scrape, because a term can end at any time.
 pub fn show_leadership(metrics: &MonitorMetrics, leads: impl Fn() -> bool + Send + Sync + 'static) {
-    let gauge = IntGauge::new(
-        "heartprobe_cluster_leader",
-        "1 while this monitor leads the cluster.",
-    );
+    let gauge =
+        IntGauge::new("heartprobe_cluster_leader", "1 while this monitor leads the cluster.");
     let leads = Arc::new(leads);
-    register(
-        metrics.registry(),
-        gauge.map(|gauge| Leader { gauge, leads }),
-    );
+    register(metrics.registry(), gauge.map(|gauge| Leader { gauge, leads }));
 }
 
 /// A gauge that is set when it is read.

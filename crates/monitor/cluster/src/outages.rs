@@ -55,19 +55,12 @@ impl OutageBoard {
 
     /// Returns the members that other monitors have in an incident.
     pub fn members(&self, id: &str) -> Vec<Arc<SharedMembers>> {
-        self.known()
-            .peers
-            .values()
-            .filter_map(|peer| peer.members.get(id).cloned())
-            .collect()
+        self.known().peers.values().filter_map(|peer| peer.members.get(id).cloned()).collect()
     }
 
     /// Returns whether another monitor has a verdict that the host at this address is down.
     pub fn is_down(&self, address: IpAddr) -> bool {
-        self.known()
-            .peers
-            .values()
-            .any(|peer| peer.down.contains(&address))
+        self.known().peers.values().any(|peer| peer.down.contains(&address))
     }
 
     fn known(&self) -> MutexGuard<'_, KnownOutages> {
@@ -90,15 +83,10 @@ impl Announcer for OutageAnnouncer<'_> {
         let encode = |outages| carry(maintenance, &Carried { outages });
         let mut news = Vec::new();
         if !Arc::ptr_eq(&sent, &own) {
-            let gone = sent
-                .members
-                .keys()
-                .filter(|id| !own.members.contains_key(*id));
+            let gone = sent.members.keys().filter(|id| !own.members.contains_key(*id));
             news.extend(gone.cloned().map(Change::Withdrawn).map(encode));
-            for (id, members) in own
-                .members
-                .iter()
-                .filter(|&(id, members)| sent.members.get(id) != Some(members))
+            for (id, members) in
+                own.members.iter().filter(|&(id, members)| sent.members.get(id) != Some(members))
             {
                 let message = encode(Change::Members(id.clone(), (**members).clone()));
                 news.push(if message.len() <= Ballot::MOST_BYTES {

@@ -28,13 +28,9 @@ struct Carried {
 
 /// Returns whether a URL can lead from a browser to another machine's page.
 fn is_linkable(url: &str) -> bool {
-    let host = url
-        .strip_prefix("http://")
-        .or_else(|| url.strip_prefix("https://"));
+    let host = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
     host.is_some_and(|host| {
-        !["127.", "[::1]", "localhost"]
-            .iter()
-            .any(|local| host.starts_with(local))
+        !["127.", "[::1]", "localhost"].iter().any(|local| host.starts_with(local))
     })
 }
 
@@ -46,10 +42,7 @@ impl PageUrls {
 
     /// Returns the URL of another monitor; `None` if it has an older version, or serves its page only on loopback.
     pub fn of(&self, monitor: &str) -> Option<String> {
-        self.peers()
-            .get(monitor)
-            .filter(|url| is_linkable(url))
-            .cloned()
+        self.peers().get(monitor).filter(|url| is_linkable(url)).cloned()
     }
 
     fn peers(&self) -> MutexGuard<'_, HashMap<Arc<str>, String>> {
@@ -90,10 +83,6 @@ impl Topic for PageUrls {
 
 #[test]
 fn only_web_addresses_of_other_machines_are_linked() {
-    let urls = [
-        "https://mon-1/heartprobe",
-        "http://127.0.0.1:9862",
-        "mon-1:9862",
-    ];
+    let urls = ["https://mon-1/heartprobe", "http://127.0.0.1:9862", "mon-1:9862"];
     assert_eq!(urls.map(is_linkable), [true, false, false]);
 }

@@ -57,10 +57,7 @@ impl HeldState {
 
 impl From<State> for HeldState {
     fn from(state: State) -> Self {
-        Self {
-            state,
-            is_alive: false,
-        }
+        Self { state, is_alive: false }
     }
 }
 
@@ -118,11 +115,7 @@ impl VoteCount {
     #[must_use]
     pub fn counted(self, before: State) -> Self {
         let is_doubted = self.of(&State::ALL) > self.of(&[State::Up]);
-        if self.has_dead_vote() || is_doubted && !before.is_up() {
-            self.confirmed()
-        } else {
-            self
-        }
+        if self.has_dead_vote() || is_doubted && !before.is_up() { self.confirmed() } else { self }
     }
 
     pub(crate) fn of(self, states: &[State]) -> u8 {
@@ -257,20 +250,12 @@ impl VoteCount {
 
     /// The state where nobody can tell.
     fn untold(self) -> State {
-        if self.of(&[State::Pending]) > 0 {
-            State::Pending
-        } else {
-            State::Unknown
-        }
+        if self.of(&[State::Pending]) > 0 { State::Pending } else { State::Unknown }
     }
 
     /// What most of those hold that get answers in time or late; `None` if nobody does.
     fn good(self) -> Option<State> {
         let [up, overloaded] = [State::Up, State::Overloaded].map(|state| self.of(&[state]));
-        (up + overloaded > 0).then_some(if overloaded > up {
-            State::Overloaded
-        } else {
-            State::Up
-        })
+        (up + overloaded > 0).then_some(if overloaded > up { State::Overloaded } else { State::Up })
     }
 }

@@ -119,10 +119,8 @@ impl Reporter {
     fn log_unheard(&mut self, members: &Members, now: Instant) {
         let few = "too few monitors are heard, so no host can be dead here";
         let has_quorum = self.membership.rules.has_quorum(members);
-        let parts = [
-            (!has_quorum).then(|| few.to_owned()),
-            self.membership.describe_unheard(members),
-        ];
+        let parts =
+            [(!has_quorum).then(|| few.to_owned()), self.membership.describe_unheard(members)];
         let parts: Vec<_> = parts.into_iter().flatten().collect();
         let unheard = (!parts.is_empty()).then(|| parts.join("; "));
         if unheard != self.unheard.0 {
@@ -158,10 +156,7 @@ impl Reporter {
             Difference::No => self.differences[peer] = Difference::Since(now),
             Difference::Since(since) if now - since >= DIFFERENCE => {
                 self.differences[peer] = Difference::Logged;
-                let difference = own
-                    .fleet
-                    .as_ref()?
-                    .describe_difference(other.fleet.as_ref()?);
+                let difference = own.fleet.as_ref()?.describe_difference(other.fleet.as_ref()?);
                 return Some(format!(
                     "monitor {} has other groups or targets, so the two do not agree on those: {difference}; compare the \
                      configurations",

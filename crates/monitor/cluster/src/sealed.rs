@@ -77,12 +77,7 @@ impl SealedStream {
         noise: HandshakeState,
         buffer: Box<[u8]>,
     ) -> anyhow::Result<Self> {
-        Ok(Self {
-            key,
-            stream,
-            noise: noise.into_transport_mode()?,
-            buffer,
-        })
+        Ok(Self { key, stream, noise: noise.into_transport_mode()?, buffer })
     }
 
     /// Sends a message of at most [`MAX_MESSAGE`] - [`TAG`] bytes.
@@ -108,9 +103,7 @@ impl SealedStream {
 const _: () = assert!(super::ballot::Ballot::MOST_BYTES + TAG <= MAX_MESSAGE);
 
 fn builder(secret: &[u8; 32]) -> Result<Builder<'_>, snow::Error> {
-    Builder::new(PROTOCOL.parse()?)
-        .prologue(PROLOGUE)?
-        .psk(0, secret)
+    Builder::new(PROTOCOL.parse()?).prologue(PROLOGUE)?.psk(0, secret)
 }
 
 async fn write(stream: &mut TcpStream, sealed: &[u8]) -> io::Result<()> {

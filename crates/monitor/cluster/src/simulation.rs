@@ -2,10 +2,7 @@
 //! directions, hosts die and come back, configurations differ for a while. What the monitors tell each other and how they decide
 //! is real; probers, planners and streams are models.
 
-#[cfg_attr(
-    not(test),
-    allow(dead_code, reason = "other crates use a part of the checks")
-)]
+#[cfg_attr(not(test), allow(dead_code, reason = "other crates use a part of the checks"))]
 mod checks;
 mod streams;
 
@@ -90,10 +87,7 @@ impl SimulatedMonitor {
         let observes = |host| configured[host] && share.is_none_or(|share| share.has(key(host)));
         let keys = (0..HOSTS).map(|host| if observes(host) { key(host) } else { NOBODY });
         let patience = Moment((now + 2 * INTERVAL + TIMEOUT) * MS);
-        for new in self
-            .agreement
-            .set_fleet(keys.collect::<Vec<_>>(), share.cloned(), patience)
-        {
+        for new in self.agreement.set_fleet(keys.collect::<Vec<_>>(), share.cloned(), patience) {
             self.pings[new as usize] = PingState::default();
             self.alive[new as usize] = false;
         }
@@ -136,11 +130,7 @@ pub struct ClusterWorld {
 
 impl ClusterWorld {
     pub fn new(seed: u64, monitors: u8, observers: u8) -> Self {
-        let rules = VotingRules {
-            monitors,
-            observers,
-            quorum: Quorum::Majority,
-        };
+        let rules = VotingRules { monitors, observers, quorum: Quorum::Majority };
         let count = usize::from(monitors);
         let new = |own| SimulatedMonitor::new(own, rules, [true; HOSTS]);
         Self {
@@ -149,9 +139,7 @@ impl ClusterWorld {
             now: 0,
             rules,
             monitors: (0..count).map(new).collect(),
-            streams: (0..count)
-                .map(|_| (0..count).map(|_| None).collect())
-                .collect(),
+            streams: (0..count).map(|_| (0..count).map(|_| None).collect()).collect(),
             wires: vec![vec![true; count]; count],
             paths: vec![[true; HOSTS]; count],
             witnesses: vec![[false; HOSTS]; count],
@@ -172,10 +160,7 @@ impl ClusterWorld {
         std::array::from_fn(|host| {
             let told = || {
                 let now = Moment(self.now * MS);
-                simulated
-                    .agreement
-                    .opinions_elsewhere(key(host), now)
-                    .verdict(self.rules)
+                simulated.agreement.opinions_elsewhere(key(host), now).verdict(self.rules)
             };
             let is_configured = self.configured[monitor][host];
             simulated.verdicts[host].or_else(|| is_configured.then(told))
@@ -192,10 +177,7 @@ impl ClusterWorld {
             return;
         }
         let count = self.monitors.len();
-        let (a, b) = (
-            self.draw(count as u64) as usize,
-            self.draw(count as u64) as usize,
-        );
+        let (a, b) = (self.draw(count as u64) as usize, self.draw(count as u64) as usize);
         let host = self.draw(HOSTS as u64) as usize;
         let what = match self.draw(15) {
             0 => {
@@ -310,11 +292,7 @@ impl ClusterWorld {
             }
             // A missed ping was sent a timeout ago.
             let answers = self.lives[host] && self.paths[monitor][host];
-            let outcome = if answers {
-                Outcome::Good
-            } else {
-                Outcome::Missed
-            };
+            let outcome = if answers { Outcome::Good } else { Outcome::Missed };
             let simulated = &mut self.monitors[monitor];
             let before = (simulated.pings[host].state, simulated.alive[host]);
             let mut pings = simulated.pings[host].after(outcome, Policy::default());
@@ -341,9 +319,7 @@ impl ClusterWorld {
 
     fn judge(&mut self, monitor: usize, host: usize) {
         let simulated = &mut self.monitors[monitor];
-        let Some(opinions) = simulated
-            .agreement
-            .opinions(host as u32, Moment(self.now * MS))
+        let Some(opinions) = simulated.agreement.opinions(host as u32, Moment(self.now * MS))
         else {
             return;
         };

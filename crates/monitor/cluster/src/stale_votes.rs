@@ -35,13 +35,8 @@ struct KnownVotes {
 impl KnownVotes {
     fn lose(&mut self, peer: usize) {
         if let Some(keys) = self.peers.remove(&peer) {
-            self.lost.insert(
-                peer,
-                (
-                    keys,
-                    heartprobe_os::clock::monotonic() + super::votes::STAND_IN,
-                ),
-            );
+            self.lost
+                .insert(peer, (keys, heartprobe_os::clock::monotonic() + super::votes::STAND_IN));
         }
     }
 }
@@ -69,10 +64,7 @@ impl StaleVotes {
     /// Returns whether stale votes alone would be enough for the verdict on a host.
     pub fn may_decide(&self, key: u64, now: Moment) -> bool {
         let known = self.known();
-        let lost = known
-            .lost
-            .values()
-            .filter_map(|(keys, until)| (now < *until).then_some(keys));
+        let lost = known.lost.values().filter_map(|(keys, until)| (now < *until).then_some(keys));
         let stale = known
             .peers
             .values()
@@ -99,20 +91,15 @@ impl Announcer for StaleAnnouncer<'_> {
         if Arc::ptr_eq(&own, &self.sent) {
             return news;
         }
-        for (keys, are_stale) in [
-            (own.difference(&self.sent), true),
-            (self.sent.difference(&own), false),
-        ] {
+        for (keys, are_stale) in
+            [(own.difference(&self.sent), true), (self.sent.difference(&own), false)]
+        {
             let keys: Vec<_> = keys.copied().collect();
-            news.extend(keys.chunks(MAX_KEYS).map(|keys| {
-                carry(
-                    maintenance,
-                    &Carried {
-                        dead_hosts: keys.to_vec(),
-                        are_stale,
-                    },
-                )
-            }));
+            news.extend(
+                keys.chunks(MAX_KEYS).map(|keys| {
+                    carry(maintenance, &Carried { dead_hosts: keys.to_vec(), are_stale })
+                }),
+            );
         }
         self.sent = own;
         news
@@ -125,10 +112,7 @@ impl Topic for StaleVotes {
     }
 
     fn announcer(&self, _to: usize) -> Box<dyn Announcer + '_> {
-        Box::new(StaleAnnouncer {
-            votes: self,
-            sent: Arc::default(),
-        })
+        Box::new(StaleAnnouncer { votes: self, sent: Arc::default() })
     }
 
     fn open_stream(&self, from: usize) {
@@ -136,11 +120,7 @@ impl Topic for StaleVotes {
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
-        if let Some(Carried {
-            dead_hosts,
-            are_stale,
-        }) = message.carried()
-        {
+        if let Some(Carried { dead_hosts, are_stale }) = message.carried() {
             let mut known = self.known();
             let keys = known.peers.entry(message.from).or_default();
             for key in dead_hosts {

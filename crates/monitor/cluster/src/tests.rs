@@ -32,11 +32,7 @@ mod later_release;
 mod parsers;
 
 /// Three monitors that all observe each target.
-const RULES: VotingRules = VotingRules {
-    monitors: 3,
-    observers: 3,
-    quorum: Quorum::Majority,
-};
+const RULES: VotingRules = VotingRules { monitors: 3, observers: 3, quorum: Quorum::Majority };
 
 /// The place of one of three monitors on this machine, whose ports follow each other.
 fn membership(own: usize, first_port: u16) -> Membership {
@@ -64,9 +60,7 @@ fn opinions(of: [Option<State>; 3]) -> VoteCount {
 
 fn held(by: [Option<HeldState>; 3]) -> VoteCount {
     let mut opinions = VoteCount::default();
-    by.into_iter()
-        .flatten()
-        .for_each(|state| opinions.add(Some(state)));
+    by.into_iter().flatten().for_each(|state| opinions.add(Some(state)));
     opinions
 }
 
@@ -83,13 +77,10 @@ fn meanings(entry: &str) -> Vec<Option<State>> {
 fn verdicts_match_the_documented_table() {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/cluster.md");
     let page = fs::read_to_string(page).unwrap();
-    let rows = page
-        .lines()
-        .skip_while(|line| !line.starts_with("| the other two"));
+    let rows = page.lines().skip_while(|line| !line.starts_with("| the other two"));
     let rows = rows.take_while(|line| line.starts_with('|'));
-    let rows: Vec<Vec<&str>> = rows
-        .map(|row| row.trim_matches('|').split('|').map(str::trim).collect())
-        .collect();
+    let rows: Vec<Vec<&str>> =
+        rows.map(|row| row.trim_matches('|').split('|').map(str::trim).collect()).collect();
     let [head, _, rows @ ..] = &rows[..] else {
         panic!("no table");
     };
@@ -133,18 +124,11 @@ fn lost_vote_does_not_end_a_death() {
         ([dead, None, None], State::Unknown),
     ] {
         let opinions = opinions(of);
-        assert_eq!(
-            opinions.verdict_after(State::Dead, RULES),
-            expected,
-            "{of:?}"
-        );
+        assert_eq!(opinions.verdict_after(State::Dead, RULES), expected, "{of:?}");
         let first = opinions.verdict_after(State::Critical, RULES);
         assert_eq!(first, opinions.verdict(RULES), "{of:?}");
     }
-    let witnessed = Some(HeldState {
-        state: State::Critical,
-        is_alive: true,
-    });
+    let witnessed = Some(HeldState { state: State::Critical, is_alive: true });
     let opinions = held([Some(State::Dead.into()), witnessed, None]);
     assert_eq!(opinions.verdict_after(State::Dead, RULES), State::Critical);
 }
@@ -173,10 +157,7 @@ fn check_signs_of_life(states: [Option<State>; 3], verdict: State) {
     let silent = |state: &Option<State>| *state == Some(State::Critical);
     for (monitor, _) in (0..).zip(&states).filter(|(_, state)| silent(state)) {
         let mut by = states.map(|state| state.map(HeldState::from));
-        by[monitor] = Some(HeldState {
-            state: State::Critical,
-            is_alive: true,
-        });
+        by[monitor] = Some(HeldState { state: State::Critical, is_alive: true });
         let expected = match verdict {
             State::Dead => State::Critical,
             verdict => verdict,
@@ -202,12 +183,7 @@ fn monitors_disagree_if_only_some_reach_a_target() {
         assert!(opinions(differ).differ(), "{differ:?}");
     }
     let unknown = Some(State::Unknown);
-    for agree in [
-        [up, up, zombie],
-        [dead, dead, unknown],
-        [up, unknown, None],
-        [None; 3],
-    ] {
+    for agree in [[up, up, zombie], [dead, dead, unknown], [up, unknown, None], [None; 3]] {
         assert!(!opinions(agree).differ(), "{agree:?}");
     }
 }
@@ -215,10 +191,7 @@ fn monitors_disagree_if_only_some_reach_a_target() {
 #[test]
 fn fixed_quorum_decides() {
     let verdict = |states, count| {
-        opinions(states).verdict(VotingRules {
-            quorum: Quorum::Count(count),
-            ..RULES
-        })
+        opinions(states).verdict(VotingRules { quorum: Quorum::Count(count), ..RULES })
     };
     let (up, dead, zombie) = (Some(State::Up), Some(State::Dead), Some(State::Zombie));
     assert_eq!(verdict([up, up, dead], 1), State::Dead);
@@ -232,20 +205,11 @@ fn fixed_quorum_decides() {
 #[test]
 fn monitor_says_that_it_does_not_observe_a_target() {
     let mut votes = Votes::new(&[1, 2]);
-    let ballot = |state| Ballot {
-        is_complete: true,
-        votes: vec![vote(7, state)],
-        ..Ballot::default()
-    };
-    assert_eq!(
-        votes.receive(0, ballot(Some(State::Dead)), Moment(1)),
-        Changed::All(vec![7])
-    );
+    let ballot =
+        |state| Ballot { is_complete: true, votes: vec![vote(7, state)], ..Ballot::default() };
+    assert_eq!(votes.receive(0, ballot(Some(State::Dead)), Moment(1)), Changed::All(vec![7]));
     assert!(votes.asks_about(7));
-    assert_eq!(
-        votes.receive(1, ballot(None), Moment(1)),
-        Changed::All(vec![7])
-    );
+    assert_eq!(votes.receive(1, ballot(None), Moment(1)), Changed::All(vec![7]));
     let verdict = |votes: &Votes, own: State| {
         let opinions = votes.opinions(7, Some(own.into()), 2, Moment(1));
         opinions.verdict(RULES)
@@ -261,24 +225,12 @@ fn monitor_says_that_it_does_not_observe_a_target() {
 fn old_votes_do_not_count() {
     let silence = SILENCE.as_nanos() as u64;
     let mut votes = Votes::new(&[1, 2, 3]);
-    let ballot = Ballot {
-        is_complete: true,
-        ..Ballot::default()
-    };
+    let ballot = Ballot { is_complete: true, ..Ballot::default() };
     votes.receive(0, ballot.clone(), Moment(5));
     votes.receive(1, ballot, Moment(6));
-    let heard = |now| {
-        votes
-            .opinions(7, Some(State::Up.into()), 2, Moment(now))
-            .heard()
-    };
+    let heard = |now| votes.opinions(7, Some(State::Up.into()), 2, Moment(now)).heard();
     assert_eq!(
-        [
-            heard(6),
-            heard(5 + silence),
-            heard(6 + silence),
-            heard(7 + silence)
-        ],
+        [heard(6), heard(5 + silence), heard(6 + silence), heard(7 + silence)],
         [3, 3, 2, 1]
     );
 }
@@ -286,27 +238,17 @@ fn old_votes_do_not_count() {
 #[test]
 fn missing_vote_means_up_only_for_observed_targets() {
     let members = [1, 2, 3].map(|monitor| shares::member(monitor << 8, 1));
-    let by = Assignment {
-        observers: 1,
-        members: members.into(),
-    };
-    let subject = (0..100)
-        .map(|target: u64| target << 32)
-        .find(|&target| by.has(members[1], target));
+    let by = Assignment { observers: 1, members: members.into() };
+    let subject =
+        (0..100).map(|target: u64| target << 32).find(|&target| by.has(members[1], target));
     let subject = subject.unwrap();
     let mut votes = Votes::new(&members);
     let ballot = |state| Ballot {
         is_complete: true,
-        share: AnnouncedShare {
-            by: vec![by.clone()],
-            is_judged: true,
-        },
+        share: AnnouncedShare { by: vec![by.clone()], is_judged: true },
         votes: vec![vote(subject, state)],
     };
-    let rules = VotingRules {
-        observers: 1,
-        ..RULES
-    };
+    let rules = VotingRules { observers: 1, ..RULES };
     let verdict = |votes: &Votes, now| {
         let opinions = votes.opinions(subject, None, 1, Moment(now));
         (opinions.heard(), opinions.judged(), opinions.verdict(rules))
@@ -317,11 +259,7 @@ fn missing_vote_means_up_only_for_observed_targets() {
     votes.receive(1, ballot(Some(State::Dead)), Moment(1));
     assert_eq!(verdict(&votes, 1), (3, 1, State::Dead));
     votes.forget(1, Moment(1));
-    assert_eq!(
-        verdict(&votes, 1),
-        (2, 1, State::Dead),
-        "until another observes it"
-    );
+    assert_eq!(verdict(&votes, 1), (2, 1, State::Dead), "until another observes it");
     votes.receive(2, ballot(Some(State::Up)), Moment(31_000_000_000));
     assert_eq!(verdict(&votes, 31_000_000_002), (2, 0, State::Unknown));
 }
@@ -329,14 +267,8 @@ fn missing_vote_means_up_only_for_observed_targets() {
 #[test]
 fn service_is_up_if_one_monitor_receives_its_beats() {
     let verdict = |states| opinions(states).service_verdict(RULES);
-    let [up, critical, dead, unknown, pending] = [
-        State::Up,
-        State::Critical,
-        State::Dead,
-        State::Unknown,
-        State::Pending,
-    ]
-    .map(Some);
+    let [up, critical, dead, unknown, pending] =
+        [State::Up, State::Critical, State::Dead, State::Unknown, State::Pending].map(Some);
     assert_eq!(verdict([dead, dead, up]), State::Up);
     assert_eq!(verdict([dead, critical, dead]), State::Critical);
     assert_eq!(verdict([dead, dead, dead]), State::Dead);
@@ -349,10 +281,7 @@ fn service_is_up_if_one_monitor_receives_its_beats() {
 
 #[test]
 fn reported_failure_counts_until_most_monitors_have_heard_a_good_beat() {
-    let failed = Some(HeldState {
-        state: State::Dead,
-        is_alive: true,
-    });
+    let failed = Some(HeldState { state: State::Dead, is_alive: true });
     let [up, pending] = [State::Up, State::Pending].map(|state| Some(state.into()));
     let verdict = |by| held(by).service_verdict(RULES);
     assert_eq!(verdict([failed, failed, up]), State::Dead);
@@ -363,11 +292,7 @@ fn reported_failure_counts_until_most_monitors_have_heard_a_good_beat() {
 
 fn first_of_two_shards() -> Agreement {
     let members = [1, 2].map(|monitor| shares::member(monitor << 8, 1));
-    let rules = VotingRules {
-        monitors: 2,
-        observers: 1,
-        ..RULES
-    };
+    let rules = VotingRules { monitors: 2, observers: 1, ..RULES };
     Agreement::new(&members, 0, rules)
 }
 
@@ -376,15 +301,9 @@ fn next_observer_knows_that_a_service_reported_its_failure() {
     let mut agreement = first_of_two_shards();
     let share = agreement.wanted_share().cloned();
     agreement.set_fleet(vec![7], share, Moment(0));
-    let state = Some(HeldState {
-        state: State::Dead,
-        is_alive: true,
-    });
-    let ballot = Ballot {
-        is_complete: true,
-        votes: vec![Vote { subject: 7, state }],
-        ..Ballot::default()
-    };
+    let state = Some(HeldState { state: State::Dead, is_alive: true });
+    let ballot =
+        Ballot { is_complete: true, votes: vec![Vote { subject: 7, state }], ..Ballot::default() };
     agreement.receive(1, ballot, Moment(1));
     assert!(agreement.opinions(0, Moment(1)).unwrap().has_failed());
     agreement.forget(1, Moment(1));
@@ -405,10 +324,7 @@ fn recovery_is_explicit_while_lists_differ_even_if_it_came_first() {
     agreement.hold(0, State::Dead.into());
     agreement.hold(0, State::Up.into());
     assert!(is_explicit(&mut agreement), "the peer's lists are unknown");
-    let ballot = Ballot {
-        is_complete: true,
-        ..Ballot::default()
-    };
+    let ballot = Ballot { is_complete: true, ..Ballot::default() };
     agreement.receive(1, ballot, Moment(0));
     agreement.hold(0, State::Dead.into());
     agreement.hold(0, State::Up.into());
@@ -437,22 +353,14 @@ fn argue(monitors: &[Option<HeldState>]) -> State {
     };
     if !are_most(count(&|_| true)) || !are_most(count(&can_tell)) {
         let is_pending = see(State::Pending) > 0;
-        let untold = if is_pending {
-            State::Pending
-        } else {
-            State::Unknown
-        };
+        let untold = if is_pending { State::Pending } else { State::Unknown };
         return good.unwrap_or(untold);
     }
     if !are_most(count(&is_silent)) {
         return good.unwrap_or(State::Zombie);
     }
     let is_alive = count(&|held| answers(held) || held.is_alive && held.state != State::Dead) > 0;
-    if are_most(see(State::Dead)) && !is_alive {
-        State::Dead
-    } else {
-        State::Critical
-    }
+    if are_most(see(State::Dead)) && !is_alive { State::Dead } else { State::Critical }
 }
 
 fn vote(subject: u64, state: Option<State>) -> Vote {
@@ -462,18 +370,13 @@ fn vote(subject: u64, state: Option<State>) -> Vote {
 
 fn votes() -> impl Strategy<Value = Vec<Vote>> {
     let vote = (0..20_u64, prop::option::of(held_state()));
-    prop::collection::vec(
-        vote.prop_map(|(subject, state)| Vote { subject, state }),
-        0..200,
-    )
+    prop::collection::vec(vote.prop_map(|(subject, state)| Vote { subject, state }), 0..200)
 }
 
 fn share() -> impl Strategy<Value = AnnouncedShare> {
     let members = prop::collection::vec(any::<u64>(), 0..5);
-    let assignment = (any::<u8>(), members).prop_map(|(observers, members)| Assignment {
-        observers,
-        members: members.into(),
-    });
+    let assignment = (any::<u8>(), members)
+        .prop_map(|(observers, members)| Assignment { observers, members: members.into() });
     let by = prop::collection::vec(assignment, 0..4);
     (by, any::<bool>()).prop_map(|(by, is_judged)| AnnouncedShare { by, is_judged })
 }
@@ -558,9 +461,7 @@ fn digest_names_the_groups_that_differ() {
 
 #[test]
 fn digest_of_any_fleet_fits_into_a_message() {
-    let names: Vec<String> = (0..20_000)
-        .map(|number| format!("ä{number:0300}"))
-        .collect();
+    let names: Vec<String> = (0..20_000).map(|number| format!("ä{number:0300}")).collect();
     let fleet = |last: u64| {
         let group = |(name, key)| {
             let mut group = GroupDigest::default();
@@ -570,10 +471,7 @@ fn digest_of_any_fleet_fits_into_a_message() {
         let keys = (0..names.len() as u64 - 1).chain([last]);
         FleetDigest::new(names.iter().map(String::as_str).zip(keys).map(group))
     };
-    let status = MemberStatus {
-        fleet: Some(fleet(0).into()),
-        ..MemberStatus::default()
-    };
+    let status = MemberStatus { fleet: Some(fleet(0).into()), ..MemberStatus::default() };
     assert!(status.encode().len() < Ballot::MOST_BYTES);
     assert_eq!(fleet(0), fleet(0));
     assert_ne!(fleet(0), fleet(1), "a group that is not named");
@@ -604,10 +502,8 @@ fn lasting_fleet_differences_are_logged_once() {
         fleet: Some(digest(&[("web", keys)]).into()),
         ..MemberStatus::default()
     };
-    let (same, other): (Members, Members) = (
-        [member(&[1]), member(&[1])].into(),
-        [member(&[1]), member(&[1, 2])].into(),
-    );
+    let (same, other): (Members, Members) =
+        ([member(&[1]), member(&[1])].into(), [member(&[1]), member(&[1, 2])].into());
     let names = ["mon-0", "mon-1"].map(Arc::from);
     let metrics = ClusterMetrics::new(&Arc::default(), &names, 0);
     let members = Arc::new(watch::Sender::new(same.clone()));
@@ -622,9 +518,6 @@ fn lasting_fleet_differences_are_logged_once() {
     assert_eq!(log(60, &other), None);
     assert_eq!(log(119, &other), None);
     let text = log(120, &other).expect("it is time");
-    assert!(
-        text.contains("mon-1") && text.contains("1 here and 2 there"),
-        "{text}"
-    );
+    assert!(text.contains("mon-1") && text.contains("1 here and 2 there"), "{text}");
     assert_eq!(log(500, &other), None);
 }

@@ -122,13 +122,9 @@ pub(crate) async fn connect(
 ) -> anyhow::Result<Box<dyn PeerStream>> {
     if let Some(peers) = simulation::device::<Arc<dyn SimulatedPeers>>() {
         let [key, _] = *membership.keys.borrow();
-        return timeout(SILENCE, peers.connect(to, key))
-            .await
-            .context("no answer")?;
+        return timeout(SILENCE, peers.connect(to, key)).await.context("no answer")?;
     }
-    Ok(Box::new(
-        crate::connect::connect(membership, to, found).await?,
-    ))
+    Ok(Box::new(crate::connect::connect(membership, to, found).await?))
 }
 
 async fn accept(
@@ -174,20 +170,14 @@ async fn greet(
         greeted = greeted => greeted.context("no greeting")??,
         _ = is_crowded_out => anyhow::bail!("too many connections"),
     };
-    let name = timeout(SILENCE, stream.receive())
-        .await
-        .context("no name")??;
-    let from = members
-        .iter()
-        .position(|member| member.name.as_bytes() == name);
-    let from = from
-        .filter(|&from| from != membership.own)
-        .with_context(|| {
-            let name = String::from_utf8_lossy(name);
-            tracing::warn!(
-                "a monitor calls itself {name:?}, which is no other monitor in cluster.monitors"
-            );
-            "not a member"
-        })?;
+    let name = timeout(SILENCE, stream.receive()).await.context("no name")??;
+    let from = members.iter().position(|member| member.name.as_bytes() == name);
+    let from = from.filter(|&from| from != membership.own).with_context(|| {
+        let name = String::from_utf8_lossy(name);
+        tracing::warn!(
+            "a monitor calls itself {name:?}, which is no other monitor in cluster.monitors"
+        );
+        "not a member"
+    })?;
     Ok((from, Box::new(stream)))
 }

@@ -42,11 +42,7 @@ impl Veto {
         let undecided = observers - against - votes.of(&[State::Up, State::Overloaded]);
         let is_down = matches!(votes.verdict(rules), State::Dead | State::Zombie);
         let has_majority = against >= needed || had_veto && against + undecided >= needed;
-        (has_majority && !is_down).then_some(Self {
-            votes,
-            needed,
-            undecided,
-        })
+        (has_majority && !is_down).then_some(Self { votes, needed, undecided })
     }
 
     /// Returns the votes.
@@ -107,16 +103,8 @@ mod tests {
             votes.add(Some(HeldState { state, is_alive }));
             all.push(evidence);
         }
-        let rules = VotingRules {
-            monitors: 3,
-            observers: 3,
-            quorum,
-        };
-        let with = |kind| {
-            (0..all.len())
-                .filter(|&monitor| all[monitor].contains(&kind))
-                .collect()
-        };
+        let rules = VotingRules { monitors: 3, observers: 3, quorum };
+        let with = |kind| (0..all.len()).filter(|&monitor| all[monitor].contains(&kind)).collect();
         Veto::among(votes, rules, was_overruled)?.overrule(with, was_overruled)
     }
 
@@ -137,11 +125,7 @@ mod tests {
             ("unknown unknown icmp", None),
             ("dead-service dead-service icmp", None),
         ] {
-            assert_eq!(
-                paged(answers, Quorum::Majority, false),
-                expected,
-                "{answers}"
-            );
+            assert_eq!(paged(answers, Quorum::Majority, false), expected, "{answers}");
         }
         assert_eq!(paged("dead dead icmp", Quorum::Count(3), false), None);
     }
@@ -154,11 +138,7 @@ mod tests {
             ("dead witnessed icmp", None),
             ("dead icmp icmp", None),
         ] {
-            assert_eq!(
-                paged(answers, Quorum::Majority, true),
-                expected,
-                "{answers}"
-            );
+            assert_eq!(paged(answers, Quorum::Majority, true), expected, "{answers}");
         }
     }
 }

@@ -120,11 +120,7 @@ impl Votes {
         }
         let is_elsewhere = voter.held.set_share(voter.identity, ballot.share);
         let subjects = votes.iter().map(|vote| vote.subject).collect();
-        if is_new || is_elsewhere {
-            Changed::All(subjects)
-        } else {
-            Changed::Some(subjects)
-        }
+        if is_new || is_elsewhere { Changed::All(subjects) } else { Changed::Some(subjects) }
     }
 
     /// Notes at `now` that a monitor is no longer heard.
@@ -244,10 +240,7 @@ impl Votes {
 
     /// Returns whether the vote of another monitor calls for an explicit `up`.
     pub fn doubts(&self, subject: u64) -> bool {
-        let votes = self
-            .voters
-            .iter()
-            .map(|voter| voter.held.exceptions.get(&subject));
+        let votes = self.voters.iter().map(|voter| voter.held.exceptions.get(&subject));
         votes.flatten().flatten().any(|held| match held.state {
             State::Up => false,
             // The veto must already stand when lists begin to differ.
@@ -258,9 +251,7 @@ impl Votes {
 
     /// Returns the keys on which other monitors have voted explicitly, some of them repeatedly.
     pub fn subjects(&self) -> impl Iterator<Item = u64> {
-        self.voters
-            .iter()
-            .flat_map(|voter| voter.held.exceptions.keys().copied())
+        self.voters.iter().flat_map(|voter| voter.held.exceptions.keys().copied())
     }
 
     /// Returns the monitors that are heard at `now`.
@@ -318,54 +309,30 @@ impl HeldVotes {
 fn last_vote_of_a_lost_monitor_does_not_keep_a_host_behind_a_dead_parent_up() {
     use super::quorum::{Quorum, VotingRules};
 
-    let rules = VotingRules {
-        monitors: 3,
-        observers: 2,
-        quorum: Quorum::Majority,
-    };
+    let rules = VotingRules { monitors: 3, observers: 2, quorum: Quorum::Majority };
     let (monitors, host, now) = ([1 << 8, 2 << 8, 3 << 8], 7, Moment(1));
     let verdict = |successor: State| {
         let mut votes = Votes::new(&monitors);
         for (from, state) in [(1, State::Up), (2, successor)] {
-            let by = vec![Assignment {
-                observers: 3,
-                members: monitors.into(),
-            }];
+            let by = vec![Assignment { observers: 3, members: monitors.into() }];
             let ballot = Ballot {
-                votes: vec![Vote {
-                    subject: host,
-                    state: Some(state.into()),
-                }],
+                votes: vec![Vote { subject: host, state: Some(state.into()) }],
                 is_complete: true,
-                share: AnnouncedShare {
-                    by,
-                    is_judged: true,
-                },
+                share: AnnouncedShare { by, is_judged: true },
             };
             votes.receive(from, ballot, now);
         }
         votes.forget(1, now);
-        votes
-            .opinions(host, Some(State::Unknown.into()), 2, now)
-            .verdict(rules)
+        votes.opinions(host, Some(State::Unknown.into()), 2, now).verdict(rules)
     };
-    assert_eq!(
-        [State::Pending, State::Dead].map(verdict),
-        [State::Up, State::Unknown]
-    );
+    assert_eq!([State::Pending, State::Dead].map(verdict), [State::Up, State::Unknown]);
 }
 
 #[test]
 fn expired_votes_stand_in_before_their_stream_ends() {
     let (monitors, host) = ([1 << 8, 2 << 8], 7);
-    let mut ballot = Ballot {
-        is_complete: true,
-        ..Ballot::default()
-    };
-    ballot.share.by.push(Assignment {
-        observers: 2,
-        members: monitors.into(),
-    });
+    let mut ballot = Ballot { is_complete: true, ..Ballot::default() };
+    ballot.share.by.push(Assignment { observers: 2, members: monitors.into() });
     let mut votes = Votes::new(&monitors);
     votes.receive(1, ballot, Moment(1));
     let expired = Moment(2) + SILENCE;
@@ -379,14 +346,8 @@ fn expired_votes_stand_in_before_their_stream_ends() {
 #[test]
 fn old_up_does_not_override_a_dead() {
     let monitors = [1 << 8, 2 << 8];
-    let mut ballot = Ballot {
-        is_complete: true,
-        ..Ballot::default()
-    };
-    ballot.share.by.push(Assignment {
-        observers: 2,
-        members: monitors.into(),
-    });
+    let mut ballot = Ballot { is_complete: true, ..Ballot::default() };
+    ballot.share.by.push(Assignment { observers: 2, members: monitors.into() });
     let mut votes = Votes::new(&monitors);
     votes.receive(1, ballot, Moment(1));
     votes.forget(1, Moment(2));

@@ -77,11 +77,7 @@ impl Budget {
                 if count == 1 { "" } else { "s" },
                 self.targets,
                 self.most,
-                if self.most == MOST_TARGETS {
-                    " per monitor"
-                } else {
-                    " for these monitors"
-                }
+                if self.most == MOST_TARGETS { " per monitor" } else { " for these monitors" }
             ));
         }
         self.targets += count as usize;
@@ -129,12 +125,7 @@ mod tests {
 
     #[test]
     fn fleet_that_exceeds_memory_is_refused() {
-        let mut budget = Budget {
-            most: MOST_TARGETS,
-            targets: 0,
-            services: 0,
-            memory: 2 << 20,
-        };
+        let mut budget = Budget { most: MOST_TARGETS, targets: 0, services: 0, memory: 2 << 20 };
         assert_eq!(budget.add_targets("10.0.0.0/20", 4094), Ok(()));
         assert_eq!(budget.add_services("10.0.0.0/20", 1000), Ok(()));
         assert_eq!(

@@ -27,8 +27,7 @@ pub fn require(field: &Field<'_>, example: &str) {
 /// Reads `time_zone`, which defaults to the zone of this machine.
 pub fn read_time_zone(field: &Field<'_>) -> TimeZone {
     let zone = read_line(field).and_then(|name| field.accept(time_zone(Some(&name))));
-    zone.or_else(|| time_zone(None).ok())
-        .unwrap_or(TimeZone::UTC)
+    zone.or_else(|| time_zone(None).ok()).unwrap_or(TimeZone::UTC)
 }
 
 /// Reads `cron`.

@@ -75,9 +75,7 @@ impl ClusterConfig {
         let all: usize = weights.clone().sum();
         let share = |weight: Option<usize>| {
             let probed = targets * usize::from(self.rules.observers);
-            (probed * weight.unwrap_or(1))
-                .div_ceil(all.max(1))
-                .min(targets)
+            (probed * weight.unwrap_or(1)).div_ceil(all.max(1)).min(targets)
         };
         [share(weights.clone().min()), share(weights.max())]
     }
@@ -95,10 +93,7 @@ impl ClusterConfig {
     /// Returns the same without keys: all that a reload cannot change.
     #[must_use]
     pub fn without_keys(&self) -> Self {
-        Self {
-            keys: Default::default(),
-            ..self.clone()
-        }
+        Self { keys: Default::default(), ..self.clone() }
     }
 
     /// Returns whether only the leader probes.
@@ -112,12 +107,7 @@ impl ClusterConfig {
     /// # Errors
     /// When there is no such monitor.
     pub fn membership(self, name: Option<String>) -> anyhow::Result<Membership> {
-        let host_name = || {
-            rustix::system::uname()
-                .nodename()
-                .to_string_lossy()
-                .into_owned()
-        };
+        let host_name = || rustix::system::uname().nodename().to_string_lossy().into_owned();
         let name = name.or(self.name.map(Into::into)).unwrap_or_else(host_name);
         let own = self.members.iter().position(|member| *member.name == *name);
         let own = own.with_context(|| {
@@ -174,17 +164,13 @@ fn read_members(field: &Field<'_>) -> Option<Vec<Member>> {
     let monitors = field.named_values("{mon-1: 192.0.2.1, mon-2: 192.0.2.2}")?;
     let count = monitors.len();
     if !(2..=MOST_MONITORS).contains(&count) {
-        field.report(format!(
-            "expected 2 to {MOST_MONITORS} monitors, found {count}"
-        ));
+        field.report(format!("expected 2 to {MOST_MONITORS} monitors, found {count}"));
     }
     let mut members: Vec<Member> = Vec::new();
     for (key_place, monitor) in monitors {
         let name = monitor.name();
         if name.trim().is_empty() {
-            monitor
-                .at(key_place)
-                .report("empty; a monitor needs a name");
+            monitor.at(key_place).report("empty; a monitor needs a name");
         } else if name.contains(is_invisible) {
             monitor.at(key_place).report(INVISIBLE);
         }
@@ -193,18 +179,12 @@ fn read_members(field: &Field<'_>) -> Option<Vec<Member>> {
         };
         // Monitors may share a DNS name, which can resolve to several addresses.
         if host.parse::<IpAddr>().is_ok()
-            && let Some(other) = members
-                .iter()
-                .find(|other| *other.host == *host && other.port == port)
+            && let Some(other) =
+                members.iter().find(|other| *other.host == *host && other.port == port)
         {
             monitor.report(format!("has the address of {}", other.name));
         }
-        members.push(Member {
-            name: name.into(),
-            host: host.into(),
-            port,
-            weight: 1,
-        });
+        members.push(Member { name: name.into(), host: host.into(), port, weight: 1 });
     }
     // Monitors are numbered by name, so that the order in the file does not matter.
     members.sort_by(|a, b| a.name.cmp(&b.name));
@@ -229,9 +209,7 @@ fn read_weights(field: &Field<'_>, members: &mut [Member]) {
         let weight = field.number_in(1..=u32::from(MOST_WEIGHT));
         match members.iter_mut().find(|member| *member.name == *name) {
             Some(member) => member.weight = weight.unwrap_or(1) as u8,
-            None => field
-                .at(key_place)
-                .report(format!("cluster.monitors has no monitor {name:?}")),
+            None => field.at(key_place).report(format!("cluster.monitors has no monitor {name:?}")),
         }
     }
 }
@@ -243,9 +221,7 @@ fn read_count(field: &Field<'_>, (word, meaning): (&str, usize), max: usize) -> 
     }
     let count = field.number()?;
     if count == 0 || count > max {
-        field.report(format!(
-            "{count} is out of range: expected {word}, or 1 to {max}"
-        ));
+        field.report(format!("{count} is out of range: expected {word}, or 1 to {max}"));
     }
     Some(count)
 }

@@ -80,11 +80,7 @@ pub(super) fn read(entry: &Field<'_>) -> Option<(Vec<DnsList>, Duration)> {
     let names = keys.names.required_list("_heartprobe._udp.example.org");
     let lists = names.list(|item| {
         let name = read_name(item)?.into();
-        Some(DnsList {
-            name,
-            kind: kind?,
-            port,
-        })
+        Some(DnsList { name, kind: kind?, port })
     });
     let refresh = keys.refresh_interval.duration(&REFRESHES);
     Some((lists, refresh.unwrap_or(REFRESH)))

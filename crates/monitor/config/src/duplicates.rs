@@ -42,12 +42,9 @@ pub(super) fn find_targets(
         run[1..].iter().for_each(|again| note(again, &run[0]));
     }
     // By its name a target can be taken for any other.
-    let named = (0..)
-        .zip(targets)
-        .filter(|(_, target)| target.name.is_some());
-    let names: HashMap<Identity<'_>, u32> = named
-        .map(|(number, target)| (target.identity(), number))
-        .collect();
+    let named = (0..).zip(targets).filter(|(_, target)| target.name.is_some());
+    let names: HashMap<Identity<'_>, u32> =
+        named.map(|(number, target)| (target.identity(), number)).collect();
     let host_of = |number: u32| {
         let (host, port, _) = key(&number);
         (host, port)

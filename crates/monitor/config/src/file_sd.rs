@@ -28,9 +28,7 @@ pub(super) fn read(entry: &Field<'_>) -> Option<(Vec<PathBuf>, Duration)> {
 fn check_pattern(text: &str) -> Result<(), String> {
     let (folder, name) = text.rsplit_once('/').unwrap_or(("", text));
     if folder.contains('*') {
-        return Err(format!(
-            "invalid pattern {text:?}: only the last part of the path can have *"
-        ));
+        return Err(format!("invalid pattern {text:?}: only the last part of the path can have *"));
     }
     let ending = name.rsplit_once('.').map_or("", |(_, ending)| ending);
     if !ENDINGS.contains(&ending) {
@@ -39,7 +37,5 @@ fn check_pattern(text: &str) -> Result<(), String> {
         ));
     }
     let pattern = Pattern::new(text);
-    pattern
-        .map(drop)
-        .map_err(|error| format!("invalid pattern {text:?}: {}", error.msg))
+    pattern.map(drop).map_err(|error| format!("invalid pattern {text:?}: {}", error.msg))
 }

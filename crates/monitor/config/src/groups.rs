@@ -40,11 +40,7 @@ pub(super) struct Groups {
 
 impl Groups {
     pub(super) fn new() -> Self {
-        Self {
-            list: Vec::new(),
-            sources: Vec::new(),
-            table: TargetTable::new(),
-        }
+        Self { list: Vec::new(), sources: Vec::new(), table: TargetTable::new() }
     }
 
     /// Reads the list of groups.
@@ -72,10 +68,10 @@ impl Groups {
                 name: (&*rules.name).into(),
                 labels: rules.labels.clone(),
                 gone: false,
-                min_up: keys.min_up.number_in(0..=1_000_000).map(|hosts| MinUp {
-                    hosts,
-                    after: class.incident_after,
-                }),
+                min_up: keys
+                    .min_up
+                    .number_in(0..=1_000_000)
+                    .map(|hosts| MinUp { hosts, after: class.incident_after }),
             });
             self.read_targets(&keys, &rules);
         }
@@ -83,11 +79,7 @@ impl Groups {
 
     /// Reads the targets and the discovery sources of the newest group.
     fn read_targets(&mut self, keys: &GroupKeys<'_>, rules: &Arc<Rules>) {
-        let discovery = [
-            keys.file_sd_configs,
-            keys.http_sd_configs,
-            keys.dns_sd_configs,
-        ];
+        let discovery = [keys.file_sd_configs, keys.http_sd_configs, keys.dns_sd_configs];
         let [files, web, dns] = &discovery;
         self.read_sources(files, file_sd::read, TargetLists::Files, rules);
         self.read_sources(web, http_sd::read, TargetLists::Web, rules);
@@ -96,10 +88,7 @@ impl Groups {
         let are_valid = targets.read(&keys.targets);
         // An override that looks unused may be for a discovered target, or for one with a typo that is already reported.
         if !discovery.iter().any(Field::is_given)
-            && keys
-                .targets
-                .required("write a list of addresses, names and networks")
-                .is_some()
+            && keys.targets.required("write a list of addresses, names and networks").is_some()
             && are_valid
         {
             let used = targets.known.keys().flatten().copied().collect();

@@ -71,11 +71,7 @@ impl WebList {
             "the server answered with Content-Type {content_type:?}: expected application/json"
         );
         let list = answer.into_body();
-        ensure!(
-            list.len() <= most,
-            "the list is larger than {} MiB",
-            MAX_BYTES >> 20
-        );
+        ensure!(list.len() <= most, "the list is larger than {} MiB", MAX_BYTES >> 20);
         Ok(list)
     }
 }
@@ -83,16 +79,10 @@ impl WebList {
 /// Reads an entry of `http_sd_configs`. Returns its one list and the refresh interval.
 pub(super) fn read(entry: &Field<'_>) -> Option<(Vec<WebList>, Duration)> {
     let keys = HttpKeys::read_with(entry, &http_client::keys())?;
-    let defaults = ClientOptions {
-        follows_redirects: true,
-        ..ClientOptions::default()
-    };
+    let defaults = ClientOptions { follows_redirects: true, ..ClientOptions::default() };
     let client = http_client::read(entry, defaults);
     let refresh = keys.refresh_interval.duration(&REFRESHES);
     let url = keys.url.required("write the URL of a list of targets")?;
-    let list = WebList {
-        url: url.parse(parse_url)?,
-        client: client?,
-    };
+    let list = WebList { url: url.parse(parse_url)?, client: client? };
     Some((vec![list], refresh.unwrap_or(REFRESH)))
 }

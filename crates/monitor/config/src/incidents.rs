@@ -30,26 +30,15 @@ const OPEN_LIMITS: RangeInclusive<usize> = 1..=1_000;
 
 /// Reads both keys from the top of the file.
 pub(super) fn read(top: &TopKeys<'_>, groups: &[Group]) -> IncidentSettings {
-    let default = IncidentSettings {
-        topology: read_topology(&top.topology),
-        ..IncidentSettings::default()
-    };
+    let default =
+        IncidentSettings { topology: read_topology(&top.topology), ..IncidentSettings::default() };
     let Some(keys) = IncidentKeys::read(&top.incidents) else {
         return default;
     };
     IncidentSettings {
-        resolve_after: keys
-            .resolve_after
-            .duration(&RESOLVE_TIMES)
-            .unwrap_or(default.resolve_after),
-        max_open: keys
-            .max_open
-            .number_in(OPEN_LIMITS)
-            .unwrap_or(default.max_open),
-        loss_threshold: keys
-            .loss_threshold
-            .parse(parse_percent)
-            .unwrap_or(default.loss_threshold),
+        resolve_after: keys.resolve_after.duration(&RESOLVE_TIMES).unwrap_or(default.resolve_after),
+        max_open: keys.max_open.number_in(OPEN_LIMITS).unwrap_or(default.max_open),
+        loss_threshold: keys.loss_threshold.parse(parse_percent).unwrap_or(default.loss_threshold),
         owner_label: keys.owner_label.parse(|name| match name {
             "target" | "service" => {
                 Err(format!("{name} names no owner; write a label such as team"))
@@ -80,15 +69,9 @@ fn read_slow(keys: &IncidentKeys<'_>) -> SlowPolicy {
     });
     SlowPolicy {
         factor: factor.unwrap_or(default.factor),
-        margin: keys
-            .slow_margin
-            .duration(&SLOW_MARGINS)
-            .unwrap_or(default.margin),
+        margin: keys.slow_margin.duration(&SLOW_MARGINS).unwrap_or(default.margin),
         rise: or_off(&keys.slow_rise, |field| field.duration(&SLOW_RISES)).flatten(),
-        after: keys
-            .slow_after
-            .duration(&SLOW_TIMES)
-            .unwrap_or(default.after),
+        after: keys.slow_after.duration(&SLOW_TIMES).unwrap_or(default.after),
     }
 }
 
@@ -112,10 +95,7 @@ fn read_rule(field: &Field<'_>, groups: &[Group]) -> Option<SeverityRule> {
     let kinds = IncidentKind::ALL
         .into_iter()
         .filter(|&kind| {
-            !matches!(
-                kind,
-                IncidentKind::Job | IncidentKind::Cluster | IncidentKind::Unwatched
-            )
+            !matches!(kind, IncidentKind::Job | IncidentKind::Cluster | IncidentKind::Unwatched)
         })
         .map(|kind| (kind.name(), kind));
     let severity = keys.severity.required("write critical, warning or info");

@@ -65,9 +65,7 @@ pub(super) fn check_name(name: &str, taken: &[(Arc<str>, Arc<str>)]) -> Result<(
     } else if RESERVED.contains(&name) || name.starts_with("__") {
         Err(format!("label {name} is reserved; choose another name"))
     } else if has_label(taken, name) {
-        Err(format!(
-            "the group already has a label {name}; choose another name"
-        ))
+        Err(format!("the group already has a label {name}; choose another name"))
     } else {
         Ok(())
     }

@@ -120,13 +120,8 @@ keys!(MetricsKeys: detail);
 ///
 /// All that is wrong with it, a line each.
 pub fn load(path: &path::Path, sections: &[Section]) -> Result<Config, Errors> {
-    let create = format!(
-        "create one with: heartprobe init --config.file {}",
-        path.display()
-    );
-    load_file(path, &create, |text, folder, problems| {
-        parse(text, folder, sections, problems)
-    })
+    let create = format!("create one with: heartprobe init --config.file {}", path.display());
+    load_file(path, &create, |text, folder, problems| parse(text, folder, sections, problems))
 }
 
 /// Reads a configuration whose key files are relative to `folder`. It can be relied on only if there are no problems.
@@ -155,19 +150,11 @@ pub fn parse(
         cluster.share(&mut groups.table.budget);
     }
     read_groups(&mut groups, &file, &top, sections);
-    let Groups {
-        list: groups,
-        sources,
-        table,
-    } = groups;
+    let Groups { list: groups, sources, table } = groups;
     duplicates::find_services(&table.targets, &table.classes, problems);
     let has_lists = !sources.is_empty();
     parents::check(&table.targets, &table.classes, &groups, has_lists, problems);
-    let for_features = TopLevel {
-        node: &node,
-        folder,
-        groups: &groups,
-    };
+    let for_features = TopLevel { node: &node, folder, groups: &groups };
     Some(Config {
         transmit: TransmitConfig::read(&top, xdp),
         xdp,
@@ -242,8 +229,7 @@ impl Config {
 
     /// Returns which of its targets have series of their own.
     pub fn detail(&self) -> Detail {
-        self.detail
-            .unwrap_or_else(|| Detail::of(self.targets.len()))
+        self.detail.unwrap_or_else(|| Detail::of(self.targets.len()))
     }
 
     /// Returns whether it has no key although it trusts signed messages. ICMP, STAMP, TCP and HTTP probes need none.

@@ -87,10 +87,7 @@ pub(super) fn into_listed(
     resolve: &impl Fn(&str) -> Option<HostAddresses>,
 ) -> Target {
     let family = classes[target.class.get()].family;
-    Target {
-        origin: Origin::Listed,
-        ..target.into_target(|name| resolve(name)?.of(family))
-    }
+    Target { origin: Origin::Listed, ..target.into_target(|name| resolve(name)?.of(family)) }
 }
 
 /// Sets the `configured` detail, or else the one for the fleet's size. That does not change back
@@ -170,10 +167,7 @@ impl Config {
                 errors.push(format!("{}: {error}", source.lists));
                 Vec::new()
             });
-            let group = self
-                .groups
-                .iter()
-                .position(|group| *group.name == *source.group());
+            let group = self.groups.iter().position(|group| *group.name == *source.group());
             for file in files {
                 let problems = Problems::new(&file);
                 match source.read(&file, &source.text(&file)) {
@@ -235,9 +229,7 @@ impl Config {
     /// Finds hosts of lists that would not be probed, because another one has their name.
     pub(super) fn find_duplicate_names(&self, lists: &[ReadList]) -> Vec<String> {
         let (mut fleet, starts) = self.fleet_with(lists);
-        settle_names(&mut fleet, &starts, NameHolders::default())
-            .into_values()
-            .collect()
+        settle_names(&mut fleet, &starts, NameHolders::default()).into_values().collect()
     }
 
     /// Returns the configured and the listed targets, and the index at which each list starts.

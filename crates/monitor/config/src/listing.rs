@@ -97,11 +97,7 @@ impl Listing {
     /// Returns the position of each entry by its [`key`].
     fn positions(&self) -> HashMap<u64, usize> {
         let mut positions = HashMap::with_capacity(self.count());
-        positions.extend(
-            self.packed_entries()
-                .map(|(target, _)| key(&target))
-                .zip(0..),
-        );
+        positions.extend(self.packed_entries().map(|(target, _)| key(&target)).zip(0..));
         positions
     }
 

@@ -15,14 +15,10 @@ keys!(WindowKeys: name, hosts, cron, duration, time_zone, reason);
 pub(super) fn read(field: &Field<'_>) -> MaintenanceWindows {
     let count = field.nodes().len();
     if count > MOST_WINDOWS {
-        field.report(format!(
-            "{count} entries, but at most {MOST_WINDOWS} are allowed"
-        ));
+        field.report(format!("{count} entries, but at most {MOST_WINDOWS} are allowed"));
     }
     let mut names = HashSet::new();
-    field
-        .list(|item| read_window(item, &mut names).map(Arc::new))
-        .into()
+    field.list(|item| read_window(item, &mut names).map(Arc::new)).into()
 }
 
 fn read_window(field: &Field<'_>, names: &mut HashSet<String>) -> Option<MaintenanceWindow> {
@@ -36,9 +32,7 @@ fn read_window(field: &Field<'_>, names: &mut HashSet<String>) -> Option<Mainten
         if name.contains('@') {
             keys.name.report("a name cannot contain @");
         } else if !names.insert(name.clone()) {
-            keys.name.report(format!(
-                "duplicate maintenance {name:?}; choose another name"
-            ));
+            keys.name.report(format!("duplicate maintenance {name:?}; choose another name"));
         }
     }
     let selector = read_line(&keys.hosts).and_then(|text| {
@@ -53,17 +47,8 @@ fn read_window(field: &Field<'_>, names: &mut HashSet<String>) -> Option<Mainten
     let plan = Plan {
         hosts: selector.to_string(),
         selector,
-        repeat: Some(Repeat {
-            cron: cron?,
-            duration,
-        }),
+        repeat: Some(Repeat { cron: cron?, duration }),
         is_immediate: false,
     };
-    Some(MaintenanceWindow::planned(
-        name.clone(),
-        plan,
-        reason.unwrap_or(name),
-        UNIX_EPOCH,
-        None,
-    ))
+    Some(MaintenanceWindow::planned(name.clone(), plan, reason.unwrap_or(name), UNIX_EPOCH, None))
 }

@@ -89,10 +89,7 @@ impl Overrides {
             .entry(labels.first()?.clone())
             .or_default()
             .push((self.list.len(), labels.clone()));
-        let labels: Vec<_> = labels
-            .iter()
-            .map(|(name, value)| format!("{name}={value}"))
-            .collect();
+        let labels: Vec<_> = labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
         Some(labels.join(","))
     }
 
@@ -104,9 +101,7 @@ impl Overrides {
     /// Indexes the next override by the address, name or network that it matches.
     fn index_host(&mut self, text: &str) -> Result<(), String> {
         let kind = match address::parse(text) {
-            Ok(ParsedAddress {
-                port: Some(port), ..
-            }) => {
+            Ok(ParsedAddress { port: Some(port), .. }) => {
                 return Err(format!(
                     "{text:?} has a port, but an override applies to every port of a host; remove :{port}"
                 ));
@@ -147,13 +142,9 @@ impl Overrides {
             return;
         }
         let labels = || labels.into_iter().flat_map(|set| set.iter());
-        let by_label = labels()
-            .filter_map(|label| self.labels.get(label))
-            .flatten();
+        let by_label = labels().filter_map(|label| self.labels.get(label)).flatten();
         let by_label = by_label.filter(|(_, wanted)| {
-            wanted
-                .iter()
-                .all(|label| labels().any(|candidate| candidate == label))
+            wanted.iter().all(|label| labels().any(|candidate| candidate == label))
         });
         chosen.extend(by_label.map(|(number, _)| number));
         match host {
@@ -179,9 +170,7 @@ impl Overrides {
 
     /// Reports the overrides whose numbers are not in `used`.
     pub(super) fn find_unused(&self, used: &HashSet<usize>, problems: &Problems) {
-        let unused = (0..)
-            .zip(&self.list)
-            .filter(|(number, _)| !used.contains(number));
+        let unused = (0..).zip(&self.list).filter(|(number, _)| !used.contains(number));
         for (_, one) in unused {
             let what = format!("{} matches no target of the group", one.text);
             problems.add(one.place, &one.path, what);

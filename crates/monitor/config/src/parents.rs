@@ -23,16 +23,14 @@ pub(super) enum Parent {
 impl Parent {
     fn parse(text: &str) -> Result<Self, String> {
         let template = text.contains("{{").then(|| Self::template(text));
-        let id = text
-            .split_once('/')
-            .filter(|(group, target)| !group.is_empty() && !target.is_empty());
+        let id =
+            text.split_once('/').filter(|(group, target)| !group.is_empty() && !target.is_empty());
         match (template, id) {
             (Some(Some(template)), _) => Ok(template),
             // The name of a target can have braces.
-            (_, Some((group, target))) => Ok(Self::Fixed(TargetId {
-                group: group.into(),
-                target: target.into(),
-            })),
+            (_, Some((group, target))) => {
+                Ok(Self::Fixed(TargetId { group: group.into(), target: target.into() }))
+            }
             (Some(None), None) => Err(format!("invalid parent {text:?}: {ONLY_PLACEHOLDER}")),
             (None, None) => Err(format!("invalid parent {text:?}: expected GROUP/TARGET")),
         }
@@ -69,14 +67,8 @@ impl Parent {
         // A slash in a value ends the group only if the value is the whole parent.
         let texts = || parts.iter().map(|(text, _)| text);
         let has_group = texts().any(|text| text.contains('/')) || texts().all(String::is_empty);
-        let (group, target) = name
-            .split_once('/')
-            .filter(|_| has_group)
-            .unwrap_or(("", &name));
-        Some(TargetId {
-            group: group.into(),
-            target: target.into(),
-        })
+        let (group, target) = name.split_once('/').filter(|_| has_group).unwrap_or(("", &name));
+        Some(TargetId { group: group.into(), target: target.into() })
     }
 }
 
@@ -103,10 +95,7 @@ pub(super) fn check(
     files: bool,
     problems: &Problems,
 ) {
-    let wanted: HashSet<_> = classes
-        .iter()
-        .flat_map(|class| class.parents.iter())
-        .collect();
+    let wanted: HashSet<_> = classes.iter().flat_map(|class| class.parents.iter()).collect();
     if wanted.is_empty() {
         return;
     }
@@ -118,10 +107,7 @@ pub(super) fn check(
         else {
             continue;
         };
-        let id = TargetId {
-            group: group.name.clone(),
-            target: target.show().to_string().into(),
-        };
+        let id = TargetId { group: group.name.clone(), target: target.show().to_string().into() };
         if wanted.contains(&id) {
             found.insert(id, target);
         }
@@ -129,12 +115,8 @@ pub(super) fn check(
     let mut checked = HashSet::new();
     for target in targets.iter().filter(|target| checked.insert(target.class)) {
         let parents = class_of(target).map_or(&[][..], |class| &class.parents);
-        for TargetId {
-            group,
-            target: name,
-        } in parents
-            .iter()
-            .filter(|&id| !files && !id.group.is_empty() && !found.contains_key(id))
+        for TargetId { group, target: name } in
+            parents.iter().filter(|&id| !files && !id.group.is_empty() && !found.contains_key(id))
         {
             let mut what = format!("{group}/{name} is not configured");
             if what.contains("{{") {

@@ -65,9 +65,7 @@ pub fn patch_listed(
 
 /// Returns whether a rebuild would accept these lists too, as the next start must.
 fn fits(fleet: &Fleet, lists: &[List], share: Option<&TargetShare>) -> bool {
-    let configured = fleet
-        .iter()
-        .filter(|(_, target)| target.origin == Origin::Configured);
+    let configured = fleet.iter().filter(|(_, target)| target.origin == Origin::Configured);
     let configured = configured.map(|(_, target)| (1, fleet.class_of(target).services.len()));
     let sizes = configured.chain(lists.iter().map(|(_, listing)| listing.size));
     let (targets, services) = sizes.fold((0, 0), |sum, size| (sum.0 + size.0, sum.1 + size.1));

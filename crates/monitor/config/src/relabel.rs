@@ -51,8 +51,7 @@ fn read_rule(field: &Field<'_>) -> Option<RelabelRule> {
     if let RelabelAction::HashMod(modulus) = &mut action {
         *modulus = keys.modulus.given().map_or(Some(0), Field::number)?;
         if *modulus == 0 {
-            keys.modulus
-                .report("required for hashmod: a number above 0");
+            keys.modulus.report("required for hashmod: a number above 0");
         }
     }
     // Prometheus prints rules with all defaults, so an unused key may have its default value.
@@ -83,14 +82,7 @@ fn read_rule(field: &Field<'_>) -> Option<RelabelRule> {
     if action == RelabelAction::LabelMap && !is_label_template(&replacement) {
         keys.replacement.report(INVALID_NAME);
     }
-    Some(RelabelRule {
-        source_labels,
-        separator,
-        regex: regex?,
-        target_label,
-        replacement,
-        action,
-    })
+    Some(RelabelRule { source_labels, separator, regex: regex?, target_label, replacement, action })
 }
 
 fn read_text(field: &Field<'_>) -> Option<String> {
@@ -137,12 +129,7 @@ fn unused_keys<'a>(action: RelabelAction, keys: &'a RuleKeys<'a>) -> Vec<&'a Fie
             &keys.modulus,
         ],
         RelabelAction::KeepEqual | RelabelAction::DropEqual => {
-            vec![
-                &keys.separator,
-                &keys.regex,
-                &keys.replacement,
-                &keys.modulus,
-            ]
+            vec![&keys.separator, &keys.regex, &keys.replacement, &keys.modulus]
         }
         RelabelAction::Lowercase | RelabelAction::Uppercase => vec![&keys.replacement],
         _ => Vec::new(),

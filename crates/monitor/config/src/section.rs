@@ -50,23 +50,13 @@ pub struct FeatureSettings(pub Vec<Arc<dyn SectionSettings>>);
 
 impl FeatureSettings {
     pub(crate) fn read(sections: &[Section], file: &TopLevel<'_>, problems: &mut Problems) -> Self {
-        Self(
-            sections
-                .iter()
-                .map(|section| (section.read)(file, problems))
-                .collect(),
-        )
+        Self(sections.iter().map(|section| (section.read)(file, problems)).collect())
     }
 
     /// Returns the settings of one feature, or their default if its section was not read.
     pub fn get<T: SectionSettings + Default>(&self) -> Arc<T> {
-        let all = self
-            .0
-            .iter()
-            .map(|settings| settings.clone() as Arc<dyn Any + Send + Sync>);
-        all.into_iter()
-            .find_map(|settings| settings.downcast().ok())
-            .unwrap_or_default()
+        let all = self.0.iter().map(|settings| settings.clone() as Arc<dyn Any + Send + Sync>);
+        all.into_iter().find_map(|settings| settings.downcast().ok()).unwrap_or_default()
     }
 
     /// Returns whether any feature relies on signed beats.

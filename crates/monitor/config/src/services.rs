@@ -37,10 +37,7 @@ pub struct Beats {
 
 impl Default for Beats {
     fn default() -> Self {
-        Self {
-            port: BEAT_PORT,
-            adopt: 0,
-        }
+        Self { port: BEAT_PORT, adopt: 0 }
     }
 }
 
@@ -78,9 +75,7 @@ pub(super) fn read_list(field: &Field<'_>) -> Arc<[ConfiguredService]> {
             item.refuse(INVISIBLE)
         } else if let Some(&first) = known.get(name) {
             let first = item.problems.name(first);
-            item.refuse(format!(
-                "duplicate service {name:?}: already defined at {first}"
-            ))
+            item.refuse(format!("duplicate service {name:?}: already defined at {first}"))
         } else {
             known.insert(name.clone(), item.place);
             Some(service)
@@ -116,9 +111,7 @@ impl ConfiguredService {
     ) -> ExpectedService {
         let timeout = self.timeout.or(timeout);
         // A timeout alone implies a matching beat interval.
-        let interval = self
-            .interval
-            .or(interval.filter(|_| self.timeout.is_none()));
+        let interval = self.interval.or(interval.filter(|_| self.timeout.is_none()));
         if let (Some(timeout), Some(interval)) = (timeout, interval)
             && interval > timeout
         {

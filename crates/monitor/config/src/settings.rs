@@ -60,10 +60,7 @@ struct Setting<T> {
 }
 
 impl<T> Setting<T> {
-    const UNSET: Self = Self {
-        value: None,
-        origin: None,
-    };
+    const UNSET: Self = Self { value: None, origin: None };
 
     fn read(&mut self, field: &Field<'_>, rank: usize, read: fn(&Field<'_>) -> Option<T>) {
         if field.is_given() {
@@ -169,18 +166,13 @@ impl ProbeSettings {
         let default = Class::default();
         let timeout = self.timeout.or(default.timeout);
         // Half the timeout where the default would be longer than it.
-        let late_after = if timeout < default.late_after {
-            timeout / 2
-        } else {
-            default.late_after
-        };
+        let late_after =
+            if timeout < default.late_after { timeout / 2 } else { default.late_after };
         let policy = self.policy(default.policy);
         let probe = self.probe.or(default.probe);
         // Witnesses ping the target's reflector, which only this probe has.
         let witnesses = self.witnesses.or(Some(default.witnesses.into()));
-        let witnesses = witnesses
-            .filter(|_| probe == Probe::Heartprobe)
-            .unwrap_or(0) as u8;
+        let witnesses = witnesses.filter(|_| probe == Probe::Heartprobe).unwrap_or(0) as u8;
         let egress = Egress {
             source: self.source_address.or(None),
             interface: self.source_interface.value.clone().flatten(),
@@ -200,23 +192,13 @@ impl ProbeSettings {
             services: self.expected_services(policy.critical_after, problems),
             beats_from: self.beats_from.or(default.beats_from),
             own_histogram: self.rtt_histogram.or(default.own_histogram),
-            parents: self
-                .parents()
-                .iter()
-                .filter_map(|parent| parent.resolve(|_| None))
-                .collect(),
+            parents: self.parents().iter().filter_map(|parent| parent.resolve(|_| None)).collect(),
             mass_failure: self.mass_failure.or(default.mass_failure),
-            mass_failure_threshold: self
-                .mass_failure_threshold
-                .or(default.mass_failure_threshold),
+            mass_failure_threshold: self.mass_failure_threshold.or(default.mass_failure_threshold),
             flapping: self.flapping.or(default.flapping),
             retries: self.retries.or(default.retries),
             loss: self.loss_policy(default.loss, problems),
-            mtu: self
-                .mtu
-                .or(None)
-                .filter(|_| has_mtu(probe))
-                .map(|size| size as u16),
+            mtu: self.mtu.or(None).filter(|_| has_mtu(probe)).map(|size| size as u16),
             mtu_every: self.mtu_every.or(default.mtu_every),
             history: self.history.or(default.history),
             incident_after: self.incident_after.or(default.incident_after),
@@ -258,12 +240,7 @@ impl ProbeSettings {
         if !family.admits(source) {
             let what =
                 format!("source_address {source} is not of the address_family; change one of them");
-            blame(
-                self.source_address.origin(),
-                self.address_family.origin(),
-                &what,
-                problems,
-            );
+            blame(self.source_address.origin(), self.address_family.origin(), &what, problems);
         }
         AddressFamily::of(source)
     }
@@ -293,17 +270,9 @@ impl ProbeSettings {
             let what = format!(
                 "loss_recovery {recovery}% is above loss_threshold {threshold}%; make loss_recovery {threshold}% or less"
             );
-            blame(
-                self.loss_recovery.origin(),
-                self.loss_threshold.origin(),
-                &what,
-                problems,
-            );
+            blame(self.loss_recovery.origin(), self.loss_threshold.origin(), &what, problems);
         }
-        LossPolicy {
-            threshold,
-            recovery,
-        }
+        LossPolicy { threshold, recovery }
     }
 
     /// Returns the rank of the section that sets `probe`.
@@ -314,10 +283,7 @@ impl ProbeSettings {
     /// Returns the port for targets without their own.
     fn port_for(&self, probe: Probe) -> Option<u16> {
         // A port from a broader section than the one that sets `probe` is meant for heartprobe's reflectors.
-        let is_own = self
-            .port
-            .origin()
-            .is_some_and(|port| port.rank >= self.probe_rank());
+        let is_own = self.port.origin().is_some_and(|port| port.rank >= self.probe_rank());
         let own = self.port.value.filter(|_| is_own);
         match probe {
             Probe::Heartprobe => Some(self.port.or(REFLECTOR_PORT)),
@@ -343,10 +309,7 @@ impl ProbeSettings {
             refuse(self.tls_config.origin(), what);
         }
         if self.mtu.or(None).is_some() && !has_mtu(probe) {
-            refuse(
-                self.mtu.origin(),
-                "needs probe: heartprobe or icmp; remove it",
-            );
+            refuse(self.mtu.origin(), "needs probe: heartprobe or icmp; remove it");
         }
         let what =
             "has no effect with this probe, which uses no reflector of heartprobe; remove it";
@@ -374,39 +337,20 @@ impl ProbeSettings {
             let what = format!(
                 "interval {interval} is shorter than timeout {timeout}; make the timeout {interval} or less, or the interval longer"
             );
-            blame(
-                self.interval.origin(),
-                self.timeout.origin(),
-                &what,
-                problems,
-            );
+            blame(self.interval.origin(), self.timeout.origin(), &what, problems);
         }
         if class.late_after > class.timeout {
             let what = format!(
                 "late_after {late_after} is longer than timeout {timeout}: nothing would ever be late; make late_after {timeout} or less"
             );
-            blame(
-                self.late_after.origin(),
-                self.timeout.origin(),
-                &what,
-                problems,
-            );
+            blame(self.late_after.origin(), self.timeout.origin(), &what, problems);
         }
-        let Policy {
-            critical_after,
-            dead_after,
-            ..
-        } = class.policy;
+        let Policy { critical_after, dead_after, .. } = class.policy;
         if dead_after < critical_after.into() {
             let what = format!(
                 "dead_after {dead_after} is less than critical_after {critical_after}; make dead_after {critical_after} or more"
             );
-            blame(
-                self.dead_after.origin(),
-                self.critical_after.origin(),
-                &what,
-                problems,
-            );
+            blame(self.dead_after.origin(), self.critical_after.origin(), &what, problems);
         }
     }
 
@@ -423,12 +367,7 @@ impl ProbeSettings {
                 show(interval),
                 show(interval)
             );
-            blame(
-                self.confirm_interval.origin(),
-                self.interval.origin(),
-                &what,
-                problems,
-            );
+            blame(self.confirm_interval.origin(), self.interval.origin(), &what, problems);
         }
         let in_flight = timeout.as_nanos().div_ceil(confirm.as_nanos());
         if in_flight.min(u128::from(class.policy.dead_after)) > MOST_IN_FLIGHT.into() {
@@ -438,12 +377,7 @@ impl ProbeSettings {
                 show(timeout),
                 show(timeout / MOST_IN_FLIGHT)
             );
-            blame(
-                self.confirm_interval.origin(),
-                self.timeout.origin(),
-                &what,
-                problems,
-            );
+            blame(self.confirm_interval.origin(), self.timeout.origin(), &what, problems);
         }
     }
 

@@ -209,9 +209,7 @@ impl Targets<'_> {
             });
         }
         let keys = TargetKeys::read(field)?;
-        let address = keys
-            .address
-            .required("write an address, a name or a network");
+        let address = keys.address.required("write an address, a name or a network");
         Some(Item {
             place: field.place,
             name: read_name(&keys.name),
@@ -240,9 +238,7 @@ impl Targets<'_> {
         let shown = url.as_ref().map(|_| redact(text));
         let text = shown.as_deref().unwrap_or(text);
         let count = item.count_hosts(text, &written)?;
-        self.budget
-            .add_targets(text, count)
-            .map_err(ItemError::TooMany)?;
+        self.budget.add_targets(text, count).map_err(ItemError::TooMany)?;
         let labels = self.labels.number(&item.labels);
         let mut chosen = Vec::new();
         let mut push = |host: TargetHost, as_written: Option<&str>| -> Result<(), ItemError> {
@@ -258,16 +254,10 @@ impl Targets<'_> {
                 && !family.admits(ip)
             {
                 // One list can serve a group for each family.
-                return if item.is_listed {
-                    Ok(())
-                } else {
-                    Err(of_other_family(text, family))
-                };
+                return if item.is_listed { Ok(()) } else { Err(of_other_family(text, family)) };
             }
             let services = self.classes[class.get()].services.len();
-            self.budget
-                .add_services(text, services)
-                .map_err(ItemError::TooMany)?;
+            self.budget.add_services(text, services).map_err(ItemError::TooMany)?;
             let mut own_port = item.port.or(written.port);
             if self.classes[class.get()].probe == Probe::Icmp
                 && let Some(own) = own_port.take()
@@ -296,9 +286,7 @@ impl Targets<'_> {
             // Relabel rules often name a target by its address, which all its virtual hosts share.
             if let Some(virtual_host) = item.virtual_host
                 && self.classes[class.get()].http.is_some()
-                && item
-                    .name
-                    .is_none_or(|name| item.is_listed && name == item.text)
+                && item.name.is_none_or(|name| item.is_listed && name == item.text)
             {
                 target.name = Some(format!("{virtual_host}@{}", target.show()).into());
             }
@@ -311,10 +299,9 @@ impl Targets<'_> {
                 let is_usual = ip.is_ipv4() || ip.to_string() == text;
                 push(TargetHost::Ip(ip), (!is_usual).then_some(text))
             }
-            AddressKind::Name(text) => push(
-                TargetHost::Name(text.to_ascii_lowercase().into()),
-                Some(text),
-            ),
+            AddressKind::Name(text) => {
+                push(TargetHost::Name(text.to_ascii_lowercase().into()), Some(text))
+            }
             AddressKind::Network(net) => {
                 address::hosts(net).try_for_each(|ip| push(TargetHost::Ip(ip), None))
             }
@@ -340,10 +327,7 @@ impl Targets<'_> {
                 let settings = rules.overrides.apply(chosen, &rules.settings);
                 let (class, port) = settings.effective(problems);
                 Effective {
-                    class: Class {
-                        group: self.group,
-                        ..class
-                    },
+                    class: Class { group: self.group, ..class },
                     port,
                     http: settings.http(),
                     parents: settings.parents().to_vec(),
@@ -357,10 +341,7 @@ impl Targets<'_> {
                 Some(query.map_err(|error| ItemError::Wrong(error.to_string()))?)
             }
             _ if url.is_some() => {
-                let what = address::parse(item.text)
-                    .err()
-                    .map(String::from)
-                    .unwrap_or_default();
+                let what = address::parse(item.text).err().map(String::from).unwrap_or_default();
                 return Err(ItemError::Wrong(format!("{what}, or probe: http")));
             }
             _ => None,
@@ -391,9 +372,7 @@ impl Targets<'_> {
                 && (id.group.is_empty() || id.group == rules.name)
         };
         let parents = effective.parents.iter().filter_map(|parent| {
-            parent
-                .resolve(label)
-                .filter(|id| matches!(parent, Parent::Fixed(_)) || !is_itself(id))
+            parent.resolve(label).filter(|id| matches!(parent, Parent::Fixed(_)) || !is_itself(id))
         });
         let number = match effective.numbers.entry((parents.collect(), http)) {
             Entry::Occupied(known) => *known.get(),
@@ -422,11 +401,7 @@ pub(super) enum ItemError {
 }
 
 fn of_other_family(text: &str, family: AddressFamily) -> ItemError {
-    let family = if family == AddressFamily::Ipv4 {
-        "IPv4"
-    } else {
-        "IPv6"
-    };
+    let family = if family == AddressFamily::Ipv4 { "IPv4" } else { "IPv6" };
     ItemError::Wrong(format!(
         "{text} is not an {family} address, as address_family or source_address demands; move it to another group"
     ))
@@ -475,8 +450,7 @@ impl ClassNumbers {
         classes: &mut Vec<Class>,
         class: Class,
     ) -> Result<ClassIndex, ItemError> {
-        self.numbers
-            .extend(classes[self.indexed..].iter().cloned().zip(self.indexed..));
+        self.numbers.extend(classes[self.indexed..].iter().cloned().zip(self.indexed..));
         self.indexed = classes.len();
         let number = self.numbers.get(&class).copied().unwrap_or(classes.len());
         if number >= MOST_CLASSES {

@@ -37,10 +37,7 @@ pub(super) fn says(text: &str) -> String {
 /// Returns the labels of all targets.
 fn labels(mut config: Config) -> Vec<String> {
     let fleet = config.take_fleet(|_| None);
-    fleet
-        .iter()
-        .map(|(_, target)| target.label().to_string())
-        .collect()
+    fleet.iter().map(|(_, target)| target.label().to_string()).collect()
 }
 
 const DESIGN: &str = r#"
@@ -59,10 +56,7 @@ fn key_is_missed_only_for_signed_messages() {
     for (group, lacks_key) in [
         ("targets: [192.0.2.1]".to_owned(), true),
         ("probe: icmp, targets: [192.0.2.1]".to_owned(), false),
-        (
-            "probe: icmp, services: [db], targets: [192.0.2.1]".to_owned(),
-            true,
-        ),
+        ("probe: icmp, services: [db], targets: [192.0.2.1]".to_owned(), true),
         (list.to_owned(), true),
         (format!("probe: tcp, port: 22, {list}"), false),
         (
@@ -80,12 +74,7 @@ fn complete_example_is_read() {
     let config = read(DESIGN).unwrap();
     assert_eq!(config.xdp, Some(HookChoice::Auto));
     assert!(!config.keyed && config.keys == [Key::default(); 2]);
-    let texts = [
-        ("dc", "ams"),
-        ("rack", "007"),
-        ("ratio", "1.10"),
-        ("spare", "off"),
-    ];
+    let texts = [("dc", "ams"), ("rack", "007"), ("ratio", "1.10"), ("spare", "off")];
     assert_eq!(
         *config.groups[0].labels,
         texts.map(|(name, value)| (name.into(), value.into())),
@@ -97,16 +86,9 @@ fn complete_example_is_read() {
     assert_eq!(config.classes[1].interval, Duration::from_secs(1));
     assert_eq!(config.classes[1].policy, Policy::default());
     assert_eq!(config.targets[0].class, ClassIndex(0));
-    assert!(
-        config.targets[1..]
-            .iter()
-            .all(|target| target.class == ClassIndex(1))
-    );
+    assert!(config.targets[1..].iter().all(|target| target.class == ClassIndex(1)));
     let names: Vec<_> = config.names(&config.targets).collect();
-    let place = Place {
-        line: 7,
-        column: 27,
-    };
+    let place = Place { line: 7, column: 27 };
     assert_eq!(names, [("web-2.example.org", place)]);
     assert_eq!(
         labels(config),
@@ -132,17 +114,9 @@ fn labels_are_texts() {
     .unwrap();
     let named: Vec<_> = config.targets.iter().map(|t| t.name.is_some()).collect();
     assert_eq!(named, [true, false, false, true, false]);
-    assert_eq!(
-        config.names(&config.targets).next().unwrap().0,
-        "web.example.org"
-    );
-    let shown = [
-        "Web.Example.org:7",
-        "192.0.2.1:7",
-        "192.0.2.2",
-        "[2001:0DB8::1]:7",
-        "[2001:db8::2]:7",
-    ];
+    assert_eq!(config.names(&config.targets).next().unwrap().0, "web.example.org");
+    let shown =
+        ["Web.Example.org:7", "192.0.2.1:7", "192.0.2.2", "[2001:0DB8::1]:7", "[2001:db8::2]:7"];
     assert_eq!(labels(config), shown);
 }
 
@@ -155,11 +129,8 @@ groups:
 - {name: hosts, targets: [192.0.2.1], overrides: [{match: 192.0.2.1, probe: heartprobe}]}",
     )
     .unwrap();
-    let of_classes: Vec<_> = config
-        .classes
-        .iter()
-        .map(|class| (class.probe, class.witnesses))
-        .collect();
+    let of_classes: Vec<_> =
+        config.classes.iter().map(|class| (class.probe, class.witnesses)).collect();
     assert_eq!(of_classes, [(Probe::Icmp, 0), (Probe::Heartprobe, 2)]);
     assert_eq!(labels(config), ["192.0.2.1", "a.example", "192.0.2.1:7"]);
     assert_eq!(
@@ -253,10 +224,7 @@ fn many_problems_are_found_fast_and_reported_in_part() {
     assert_eq!(lines.len(), 101);
     assert!(lines[0].starts_with("hp.yml:1:41: groups[0].targets[1]: duplicate target"));
     assert!(lines[99].contains("groups[0].targets[100]:"));
-    assert_eq!(
-        lines[100],
-        "hp.yml: there are more problems; these are the first 100"
-    );
+    assert_eq!(lines[100], "hp.yml: there are more problems; these are the first 100");
     // Unoptimised code on a busy machine: this finds only what grows with the square.
     let elapsed = start.elapsed();
     assert!(elapsed < Duration::from_mins(1), "{elapsed:?}");
@@ -297,11 +265,7 @@ fn key_files_are_read_or_refused() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("hp.yml");
     let groups = "groups: [{name: a, targets: []}]";
-    fs::write(
-        folder.path().join("key"),
-        "000102030405060708090a0b0c0d0e0f\n",
-    )
-    .unwrap();
+    fs::write(folder.path().join("key"), "000102030405060708090a0b0c0d0e0f\n").unwrap();
     fs::write(folder.path().join("bad"), "nonsense").unwrap();
 
     fs::write(&file, format!("keys: {{current: key}}\n{groups}")).unwrap();
@@ -309,11 +273,7 @@ fn key_files_are_read_or_refused() {
     let key = Key::from_bytes(std::array::from_fn(|i| i as u8));
     assert!(config.keyed && config.keys == [key; 2]);
 
-    fs::write(
-        &file,
-        format!("keys: {{current: bad, previous: none}}\n{groups}"),
-    )
-    .unwrap();
+    fs::write(&file, format!("keys: {{current: bad, previous: none}}\n{groups}")).unwrap();
     let said = load(&file, &[]).unwrap_err().to_string();
     let said = said.replace(folder.path().to_str().unwrap(), "DIR");
     assert_eq!(
@@ -322,9 +282,7 @@ fn key_files_are_read_or_refused() {
          DIR/hp.yml:1:32: keys.previous: there is no such file; write the name of a file that holds the secret, not the secret itself"
     );
     assert_eq!(
-        says(&format!("keys: {{previous: key}}\n{groups}"))
-            .lines()
-            .count(),
+        says(&format!("keys: {{previous: key}}\n{groups}")).lines().count(),
         2,
         "unreadable, and no current one"
     );
@@ -366,11 +324,7 @@ fn overrides_change_matching_targets() {
         .iter()
         .map(|t| (config.classes[t.class.get()].policy.up_after, t.port))
         .collect();
-    assert_eq!(
-        seen,
-        [(2, 9), (2, 4862), (2, 4862)],
-        "later ones win, key by key"
-    );
+    assert_eq!(seen, [(2, 9), (2, 4862), (2, 4862)], "later ones win, key by key");
     assert_eq!(config.classes.len(), 1, "what is alike is one class");
 }
 
@@ -380,10 +334,7 @@ fn overrides_match_the_names_of_targets() {
         "groups: [{name: a, targets: [{name: cache-0, address: 192.0.2.1}, {name: Core switch, address: b.example}], overrides: [{match: cache-0, up_after: 2}, {match: b.example, up_after: 3}, {match: core switch, dead_after: 9}]}]",
     )
     .unwrap();
-    let policies = config
-        .targets
-        .iter()
-        .map(|target| config.classes[target.class.get()].policy);
+    let policies = config.targets.iter().map(|target| config.classes[target.class.get()].policy);
     let seen: Vec<_> = policies.map(|it| (it.up_after, it.dead_after)).collect();
     assert_eq!(seen, [(2, 3), (3, 9)]);
     assert_eq!(
@@ -400,10 +351,7 @@ fn groups_are_read_or_refused() {
     let missing = "groups: missing; a configuration needs at least one group of targets";
     assert_eq!(says(""), format!("hp.yml:1:1: {missing}"));
     assert_eq!(says("engine: socket"), format!("hp.yml:1:1: {missing}"));
-    assert_eq!(
-        says("groups: []"),
-        "hp.yml:1:9: groups: expected at least one group"
-    );
+    assert_eq!(says("groups: []"), "hp.yml:1:9: groups: expected at least one group");
     assert_eq!(
         says(
             "groups:\n- {name: a, targets: []}\n- {name: a, targets: []}\n- {targets: []}\n- {name: ''}\n- x"
@@ -461,12 +409,7 @@ fn detail_of_series_is_read_or_refused() {
 
 #[test]
 fn syntax_error_is_reported_alone() {
-    for text in [
-        "groups: [",
-        "a: 1\na: 2",
-        "groups:\n\t- x",
-        "a: 1\n---\nb: 2",
-    ] {
+    for text in ["groups: [", "a: 1\na: 2", "groups:\n\t- x", "a: 1\n---\nb: 2"] {
         let said = says(text);
         assert!(said.starts_with("hp.yml:"), "{said}");
         assert_eq!(said.lines().count(), 1, "{said}");
@@ -490,11 +433,7 @@ fn million_targets_are_read_fast() {
     let ends = [0, (1 << 20) - 3].map(|number: usize| config.targets[number].host.clone());
     let expected = [[10, 0, 0, 1], [10, 15, 255, 254]].map(|ip| TargetHost::Ip(ip.into()));
     assert_eq!(ends, expected);
-    let strict = config
-        .targets
-        .iter()
-        .filter(|t| t.class == ClassIndex(1))
-        .count();
+    let strict = config.targets.iter().filter(|t| t.class == ClassIndex(1)).count();
     assert_eq!(strict, 1 << 16);
     // Unoptimised code on a busy machine: this finds only what grows with the square.
     assert!(elapsed < Duration::from_secs(30), "{elapsed:?}");

@@ -126,9 +126,7 @@ fn read_paths(field: &Field<'_>) -> Option<u8> {
     if paths.is_power_of_two() && paths <= MOST_PATHS {
         return Some(paths as u8);
     }
-    field.refuse(format!(
-        "invalid number of ports {paths}: expected 1, 2, 4, 8 or {MOST_PATHS}"
-    ))
+    field.refuse(format!("invalid number of ports {paths}: expected 1, 2, 4, 8 or {MOST_PATHS}"))
 }
 
 fn read_first_port(field: &Field<'_>) -> Option<u16> {

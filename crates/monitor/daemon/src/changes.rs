@@ -18,10 +18,7 @@ use super::{
 
 /// The next changes to plan. They wait here while a plan is made.
 #[derive(Default)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "any of them can be due together"
-)]
+#[expect(clippy::struct_excessive_bools, reason = "any of them can be due together")]
 pub(super) struct Due {
     /// Names have other addresses.
     pub(super) names: bool,
@@ -85,18 +82,11 @@ impl Daemon {
         let mut detail = self.detail;
         let mut listed = self.discovery.listed.clone();
         let (cause, desired) = if let Some((config, answer)) = due.config {
-            let adopted = self
-                .adoption
-                .after(config.beats, &self.fleet, &self.monitor.live);
+            let adopted = self.adoption.after(config.beats, &self.fleet, &self.monitor.live);
             let settings = NewSettings::of(&config, adopted.clone(), answer);
-            (detail, listed) = (
-                config.detail,
-                self.discovery.newest(&self.fleet, Some(&config.sources)),
-            );
-            (
-                ChangeReason::Config(Box::new(settings)),
-                DesiredFleet::Configured(config, adopted),
-            )
+            (detail, listed) =
+                (config.detail, self.discovery.newest(&self.fleet, Some(&config.sources)));
+            (ChangeReason::Config(Box::new(settings)), DesiredFleet::Configured(config, adopted))
         } else if let Some(part) = &self.fleet.part
             && due.share
             && !due.sources
@@ -108,20 +98,11 @@ impl Daemon {
             (ChangeReason::Share, desired)
         } else if due.lists && !due.sources && !due.share && self.can_patch() {
             listed = self.discovery.newest(&self.fleet, None);
-            (
-                ChangeReason::Sources,
-                DesiredFleet::Relisted {
-                    has_moved: due.names,
-                },
-            )
+            (ChangeReason::Sources, DesiredFleet::Relisted { has_moved: due.names })
         } else if due.sources || due.lists || due.share {
             listed = self.discovery.newest(&self.fleet, None);
             (
-                if due.share {
-                    ChangeReason::Share
-                } else {
-                    ChangeReason::Sources
-                },
+                if due.share { ChangeReason::Share } else { ChangeReason::Sources },
                 DesiredFleet::Current(self.adoption.services().to_vec()),
             )
         } else if due.names {
@@ -162,8 +143,7 @@ impl Daemon {
                     self.discovery.report_lists(problems);
                     self.discovery.has_refused_lists = plan.has_refused_lists;
                 }
-                self.discovery
-                    .log_parent_problems(mem::take(&mut plan.parent_problems));
+                self.discovery.log_parent_problems(mem::take(&mut plan.parent_problems));
                 self.progress = Progress::Ready(Box::new(plan), cause);
             }
             (Err(refusal), ChangeReason::Config(settings)) => {
@@ -196,8 +176,7 @@ impl Daemon {
         if let ChangeReason::Config(new) = &cause {
             self.router.traffic_class = new.traffic_class;
         }
-        self.router
-            .find_hops(&self.monitor, plan.stages[0].fleet.clone());
+        self.router.find_hops(&self.monitor, plan.stages[0].fleet.clone());
         self.progress = Progress::Routing(plan, cause);
     }
 
@@ -207,9 +186,7 @@ impl Daemon {
             Progress::Routing(plan, cause) => self.advance(*plan, cause, routes).await,
             progress => {
                 self.progress = progress;
-                self.router
-                    .set_routes(&mut self.monitor, &self.fleet, routes)
-                    .await;
+                self.router.set_routes(&mut self.monitor, &self.fleet, routes).await;
                 Ok(())
             }
         }

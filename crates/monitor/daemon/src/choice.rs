@@ -88,11 +88,7 @@ mod tests {
     use super::*;
 
     fn demand(fleet_rate: f64, rate: f64) -> Demand {
-        Demand {
-            fleet_rate,
-            rate,
-            is_flooded: false,
-        }
+        Demand { fleet_rate, rate, is_flooded: false }
     }
 
     #[test]
@@ -110,10 +106,7 @@ mod tests {
         let xdp = |demand| receive(HookChoice::Auto, EngineChoice::Auto, demand).xdp;
         assert_eq!(xdp(demand(1e6, 10.0)), None, "the management interface");
         assert_eq!(xdp(demand(1e6, 2e5)), Some(XdpMode::Native));
-        let flood = Demand {
-            is_flooded: true,
-            ..Demand::default()
-        };
+        let flood = Demand { is_flooded: true, ..Demand::default() };
         assert_eq!(xdp(flood), Some(XdpMode::Native));
         assert_eq!(receive(HookChoice::Tc, EngineChoice::Auto, flood).xdp, None);
     }

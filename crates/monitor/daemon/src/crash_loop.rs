@@ -52,9 +52,8 @@ impl Starts {
 
 /// Records this start. In a crash loop, stops the watchdog until this run has lasted.
 pub async fn check(metrics: Arc<MonitorMetrics>, folder: &Path) {
-    let before = FILE.read_in_time(folder, |json| {
-        FILE.parse_json(&json, |starts: &Starts| starts.format)
-    });
+    let before =
+        FILE.read_in_time(folder, |json| FILE.parse_json(&json, |starts: &Starts| starts.format));
     let starts = Starts::after(before.await, clock::unix_millis());
     let (file, folder) = (folder.join(FILE.name), folder.to_owned());
     // The writers of events and verdicts report a failing disk.
@@ -91,11 +90,7 @@ mod tests {
             let metrics = Arc::<MonitorMetrics>::default();
             metrics.fitness.set_tracking(true);
             check(metrics.clone(), folder.path()).await;
-            assert_eq!(
-                metrics.fitness.is_alerting(),
-                is_alerting,
-                "{seconds_ago:?}"
-            );
+            assert_eq!(metrics.fitness.is_alerting(), is_alerting, "{seconds_ago:?}");
         }
     }
 }

@@ -113,12 +113,7 @@ impl Discovery {
     pub(super) fn report_empty(&self, fleet: &Fleet) {
         let mut names = fleet.whole().empty_groups();
         // An elastic group may be empty, or else pages.
-        for group in fleet
-            .whole()
-            .groups
-            .iter()
-            .filter(|group| group.min_up.is_some())
-        {
+        for group in fleet.whole().groups.iter().filter(|group| group.min_up.is_some()) {
             names.remove(&*group.name);
         }
         names.retain(|group| !fleet.is_incomplete(group));

@@ -51,10 +51,10 @@ impl ExcuseWatch {
             !episode.recent.is_empty()
         });
         for ((interface, excuse), count) in counts {
-            let episode = self.0.entry(interface).or_insert_with(|| Episode {
-                began: now,
-                ..Episode::default()
-            });
+            let episode = self
+                .0
+                .entry(interface)
+                .or_insert_with(|| Episode { began: now, ..Episode::default() });
             episode.recent.push_back((now, excuse, count));
         }
     }
@@ -121,10 +121,7 @@ mod tests {
         let (seconds, note) = reported(|second| if second < 1_000 { 2 } else { 0 }).unwrap();
         assert_eq!(seconds, [300, 1_148]);
         assert!(note.starts_with("if5: 2 % of the pings"), "{note}");
-        assert!(
-            note.ends_with("because if2 dropped frames (rx_dropped)"),
-            "{note}"
-        );
+        assert!(note.ends_with("because if2 dropped frames (rx_dropped)"), "{note}");
     }
 
     #[test]

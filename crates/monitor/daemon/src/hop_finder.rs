@@ -106,11 +106,7 @@ impl HopFinder {
         let runtime = Builder::new_current_thread().enable_time().build()?;
         let run = move || supervisor::block_on(&runtime, thread.run(inbox, found));
         supervisor::spawn("hops", Duty::Auxiliary, run)?;
-        Ok(Self {
-            requests,
-            routes,
-            is_busy: false,
-        })
+        Ok(Self { requests, routes, is_busy: false })
     }
 
     /// Returns whether it has a request.
@@ -148,11 +144,7 @@ struct RoutedFleet {
 
 impl RoutedFleet {
     fn inputs<'a>(&'a self, network: &'a Network) -> HopInputs<'a> {
-        HopInputs {
-            network,
-            routing: &self.routing,
-            sources: &self.sources,
-        }
+        HopInputs { network, routing: &self.routing, sources: &self.sources }
     }
 }
 
@@ -208,12 +200,8 @@ impl HopThread {
     fn check_neighbours(&mut self) {
         let silent = self.silent_neighbours();
         let netlink = &self.netlink;
-        let silent = silent
-            .into_iter()
-            .filter(|&(by, at)| self.hops.can_check(by, at));
-        silent
-            .take(CHECKS)
-            .for_each(|(by, at)| netlink.check(by, at));
+        let silent = silent.into_iter().filter(|&(by, at)| self.hops.can_check(by, at));
+        silent.take(CHECKS).for_each(|(by, at)| netlink.check(by, at));
         if self.uses_raw_frames {
             let shared = &self.live.observed.neighbours;
             self.hops.check(Instant::now(), |interface, at| {
@@ -260,13 +248,7 @@ impl HopThread {
         let all = [&*interfaces, &other_interfaces].concat();
         let load = FleetLoad::of(&request.fleet, network, routing, request.paths);
         self.last = Some(routed);
-        FleetRoutes {
-            links: links(network, &all),
-            interfaces,
-            other_interfaces,
-            hops,
-            load,
-        }
+        FleetRoutes { links: links(network, &all), interfaces, other_interfaces, hops, load }
     }
 
     /// Looks up only the changed targets. Returns `None` if other targets may be affected.
@@ -279,14 +261,8 @@ impl HopThread {
         let changed = fleet.changed_targets(&last.fleet).take(last.budget + 1);
         let changed: Vec<_> = changed.collect();
         let budget = last.budget.checked_sub(changed.len())?;
-        let change = ChangedTargets {
-            old: &last.fleet,
-            new: fleet,
-            targets: &changed,
-        };
-        self.netlink
-            .filter
-            .watch(change.added().filter_map(address));
+        let change = ChangedTargets { old: &last.fleet, new: fleet, targets: &changed };
+        self.netlink.filter.watch(change.added().filter_map(address));
         let network = self.netlink.filter.network().await;
         if !Arc::ptr_eq(&network, &self.network) {
             return None;
@@ -295,25 +271,16 @@ impl HopThread {
         if self.wants_raw_frames(request, &routing) != self.uses_raw_frames {
             return None;
         }
-        let routed = RoutedFleet {
-            fleet: fleet.clone(),
-            routing,
-            sources: last.sources,
-            budget,
-        };
+        let routed = RoutedFleet { fleet: fleet.clone(), routing, sources: last.sources, budget };
         let write_hop = |number, hop: &Hop| set(&mut self.map, number, hop);
-        let hops = self
-            .hops
-            .patch(change, routed.inputs(&network), write_hop)?;
+        let hops = self.hops.patch(change, routed.inputs(&network), write_hop)?;
         Some((routed, hops))
     }
 
     async fn rebuild(&mut self, request: &RouteRequest) -> (RoutedFleet, HopAssignment) {
         let fleet = &request.fleet;
         // Incidents name the gateways of other shards' hosts too.
-        self.netlink
-            .filter
-            .watch_only(fleet.whole().iter().filter_map(address));
+        self.netlink.filter.watch_only(fleet.whole().iter().filter_map(address));
         let network = self.netlink.filter.network().await;
         self.network = network.clone();
         let mut routing = Routing::find(fleet, &network);
@@ -322,12 +289,7 @@ impl HopThread {
         let sources = self.sources(&network, &routing).await;
         // A patch looks up the old and the new target, so beyond half a rebuild is cheaper.
         let budget = fleet.len() / 2;
-        let routed = RoutedFleet {
-            fleet: fleet.clone(),
-            routing,
-            sources,
-            budget,
-        };
+        let routed = RoutedFleet { fleet: fleet.clone(), routing, sources, budget };
         let write_hop = |number, hop: &Hop| set(&mut self.map, number, hop);
         let hops = self.hops.assign(fleet, routed.inputs(&network), write_hop);
         (routed, hops)
@@ -342,11 +304,7 @@ impl HopThread {
 
     /// Returns this machine's source addresses for the paths by which raw frames may be sent.
     async fn sources(&mut self, network: &Network, routing: &Routing) -> Sources {
-        let has_exit = |path| {
-            network
-                .raw_exit(network.routes.path(path).interface)
-                .is_some()
-        };
+        let has_exit = |path| network.raw_exit(network.routes.path(path).interface).is_some();
         if !self.uses_raw_frames {
             return Sources::default();
         }

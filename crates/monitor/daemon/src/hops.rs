@@ -154,11 +154,7 @@ impl Hops {
     ) -> HopAssignment {
         let network = inputs.network;
         let exit = |index| Some((index, network.raw_exit(index)?));
-        self.exits = network
-            .links
-            .iter()
-            .filter_map(|link| exit(link.index))
-            .collect();
+        self.exits = network.links.iter().filter_map(|link| exit(link.index)).collect();
         for slot in &mut self.slots {
             slot.users = 0;
         }
@@ -216,11 +212,7 @@ impl Hops {
                 self.capacity - 1
             );
         }
-        HopAssignment {
-            numbers,
-            interfaces: self.interfaces(),
-            is_short,
-        }
+        HopAssignment { numbers, interfaces: self.interfaces(), is_short }
     }
 
     /// Updates neighbours, and calls `tell` with the next hops whose meaning has changed.
@@ -243,9 +235,7 @@ impl Hops {
             }
             NeighbourUpdate::One(neighbour) => {
                 self.store(neighbour);
-                let Neighbour {
-                    interface, address, ..
-                } = neighbour;
+                let Neighbour { interface, address, .. } = neighbour;
                 let first = NextHop {
                     interface,
                     neighbour: address,
@@ -255,10 +245,8 @@ impl Hops {
                 let is_same =
                     |way: &NextHop| (way.interface, way.neighbour) == (interface, address);
                 let ways = self.ways.range(first..);
-                let numbers: Vec<HopIndex> = ways
-                    .take_while(|(way, _)| is_same(way))
-                    .map(|(_, number)| *number)
-                    .collect();
+                let numbers: Vec<HopIndex> =
+                    ways.take_while(|(way, _)| is_same(way)).map(|(_, number)| *number).collect();
                 for number in numbers {
                     self.write(number, &mut tell);
                 }
@@ -277,11 +265,7 @@ impl Hops {
             if slot.users == 0 {
                 continue;
             }
-            let NextHop {
-                interface,
-                neighbour,
-                ..
-            } = slot.way;
+            let NextHop { interface, neighbour, .. } = slot.way;
             if self.can_check(interface, neighbour) {
                 check(interface, neighbour);
                 asked += 1;
@@ -339,12 +323,7 @@ impl Hops {
         };
         self.ways.insert(way, number);
         if number == next {
-            self.slots.push(HopSlot {
-                way,
-                hop: Hop::default(),
-                users: 1,
-                has_check: false,
-            });
+            self.slots.push(HopSlot { way, hop: Hop::default(), users: 1, has_check: false });
         }
         let slot = &mut self.slots[number.get() - 1];
         (slot.way, slot.users) = (way, 1);
@@ -379,16 +358,9 @@ impl Hops {
     fn hop(&self, way: &NextHop) -> Hop {
         let neighbour = self.neighbours.get(&(way.interface, way.neighbour));
         let mac = neighbour.and_then(|neighbour| neighbour.mac);
-        let least = if way.source.is_ipv4() {
-            IPV4_PING
-        } else {
-            IPV6_PING
-        };
+        let least = if way.source.is_ipv4() { IPV4_PING } else { IPV6_PING };
         // If the MTU is too small, the sockets report it.
-        let exit = self
-            .exits
-            .get(&way.interface)
-            .filter(|exit| exit.mtu >= least);
+        let exit = self.exits.get(&way.interface).filter(|exit| exit.mtu >= least);
         let (Some(mac), Some(exit)) = (mac, exit) else {
             return Hop::default();
         };

@@ -88,10 +88,12 @@ async fn follow(
 ) {
     let (path, reader) = (file.clone(), owner.clone());
     let saved = threads::run(move || read(&path, &reader)).await;
-    identity.merge(saved.ok().flatten().unwrap_or_else(|| Identity {
-        created: clock::unix_millis(),
-        ..identity.get()
-    }));
+    identity.merge(
+        saved
+            .ok()
+            .flatten()
+            .unwrap_or_else(|| Identity { created: clock::unix_millis(), ..identity.get() }),
+    );
     let mut changes = identity.follow();
     drop((identity, restored));
     let failures = FailureLog::new(&MESSAGES);

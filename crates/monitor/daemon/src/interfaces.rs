@@ -44,19 +44,11 @@ struct Chosen<T> {
 
 impl<T> Chosen<T> {
     const fn new(engine: T, reason: EngineReason) -> Self {
-        Self {
-            engine,
-            reason,
-            obstacle: None,
-        }
+        Self { engine, reason, obstacle: None }
     }
 
     fn instead(engine: T, obstacle: impl Into<String>) -> Self {
-        Self {
-            engine,
-            reason: EngineReason::Unavailable,
-            obstacle: Some(obstacle.into()),
-        }
+        Self { engine, reason: EngineReason::Unavailable, obstacle: Some(obstacle.into()) }
     }
 
     /// Returns the reason for the log.
@@ -151,8 +143,7 @@ impl Interfaces {
         let links: Vec<_> = links.filter_map(|&at| network.link(at)).collect();
         let floods = self.receivers.floods(self.kernel.as_ref(), &links);
         if let Some(kernel) = &mut self.kernel {
-            self.receivers
-                .leave_blind_xdp(kernel, network, load, monitor);
+            self.receivers.leave_blind_xdp(kernel, network, load, monitor);
         }
         let mut engines = Vec::new();
         self.refusals.clear();
@@ -168,10 +159,7 @@ impl Interfaces {
             let receive = if !is_used && kernel.as_ref().is_some_and(lacks_programs) {
                 Chosen::instead(Receive::Socket, NOT_IN_MAIN_TABLE)
             } else {
-                (self
-                    .receivers
-                    .attach(kernel, link, demand, senders, monitor))
-                .await
+                (self.receivers.attach(kernel, link, demand, senders, monitor)).await
             };
             let transmit = if is_used {
                 (self.senders.open(link, demand, receive.engine, monitor)).await
@@ -181,8 +169,7 @@ impl Interfaces {
             // A link that is down refuses nothing: the end of the last monitor may have reset it, and so would each further start.
             if transmit.engine == Transmit::Socket && link.works {
                 let refusal = transmit.obstacle.as_ref();
-                self.refusals
-                    .extend(refusal.map(|why| format!("{}: {why}", link.name)));
+                self.refusals.extend(refusal.map(|why| format!("{}: {why}", link.name)));
             }
             let is_loaded = self.kernel.as_ref().is_some_and(|k| !k.is_loading());
             if !link.works {

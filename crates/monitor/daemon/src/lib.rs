@@ -101,10 +101,7 @@ pub struct Daemon {
 }
 
 fn feature_config(config: &Config) -> FeatureConfig {
-    FeatureConfig {
-        settings: config.features.clone(),
-        keys: config.keys,
-    }
+    FeatureConfig { settings: config.features.clone(), keys: config.keys }
 }
 
 fn warn_of_missing_key(config: &Config) {
@@ -141,21 +138,12 @@ fn first_fleet(
     membership: Option<&Membership>,
 ) -> anyhow::Result<(Fleet, bool)> {
     let (detail, listed) = (config.detail, &discovery.listed);
-    let holders = NameHolders {
-        saved: &discovery.holders.earlier,
-        fleet: None,
-    };
+    let holders = NameHolders { saved: &discovery.holders.earlier, fleet: None };
     let share = membership.and_then(Membership::first_share);
     let mut fleet = config.take_fleet(|_| None);
     fleet.unread = listed.unread.clone();
-    let faults = add_listed(
-        &mut fleet,
-        &listed.lists,
-        detail,
-        share.as_deref(),
-        holders,
-        |_| None,
-    )?;
+    let faults =
+        add_listed(&mut fleet, &listed.lists, detail, share.as_deref(), holders, |_| None)?;
     if let Some(share) = share {
         let whole = fleet.succeed(&Fleet::default(), &[]);
         fleet = Arc::new(whole).take_part(share, &mut Vec::new());
@@ -211,15 +199,8 @@ impl Daemon {
             None => watch::Sender::new(None).subscribe(),
         };
         monitor.set_trace(config.trace);
-        monitor
-            .live
-            .maintenance
-            .configure(config.maintenance.clone());
-        monitor
-            .live
-            .incidents
-            .settings
-            .store(config.incidents.clone());
+        monitor.live.maintenance.configure(config.maintenance.clone());
+        monitor.live.incidents.settings.store(config.incidents.clone());
         monitor.live.observed.probers.set_loading(loading.is_some());
         if !config.transmit.engine.requires_raw_frames() {
             loading::limit_wait(monitor.live.clone());
@@ -228,11 +209,7 @@ impl Daemon {
         let hop_map = kernel.as_mut().filter(|_| may_send);
         let hop_map = hop_map.and_then(Kernel::take_hops);
         let hops = Hops::new(hop_map.as_ref().map_or(1, |_| loading::MOST_HOPS));
-        let NetworkFollower {
-            network,
-            neighbours,
-            netlink,
-        } = network::follow().await;
+        let NetworkFollower { network, neighbours, netlink } = network::follow().await;
         let hops = HopFinder::start(hops, hop_map, neighbours, netlink, monitor.live.clone())
             .context("starting the thread that finds next hops")?;
         let mut daemon = Self {
@@ -310,8 +287,7 @@ impl Daemon {
             let routes = self.router.hops.ready().await?;
             self.apply_stage(stage, routes).await?;
         }
-        self.discovery
-            .log_parent_problems(self.fleet.parent_problems());
+        self.discovery.log_parent_problems(self.fleet.parent_problems());
         self.names.follow(self.fleet.whole().host_names());
         self.monitor.metrics.set_reload_result(None);
         let (targets, groups) = (self.fleet.len(), self.fleet.groups.len());
@@ -325,10 +301,7 @@ impl Daemon {
 
     /// Returns the state of the last run, for as long as parts of it must be carried over into new saves.
     pub fn earlier_state(&self) -> Weak<SavedState> {
-        self.earlier
-            .as_ref()
-            .map(Arc::downgrade)
-            .unwrap_or_default()
+        self.earlier.as_ref().map(Arc::downgrade).unwrap_or_default()
     }
 
     /// Returns what scrapes read.
@@ -354,10 +327,7 @@ impl Daemon {
     async fn apply_stage(&mut self, stage: Stage, routes: FleetRoutes) -> anyhow::Result<()> {
         let fleet = &stage.fleet;
         let groups = self.fleet.groups.iter().zip(&fleet.groups);
-        for (number, _) in (0..)
-            .zip(groups)
-            .filter(|(_, (old, new))| old.name != new.name)
-        {
+        for (number, _) in (0..).zip(groups).filter(|(_, (old, new))| old.name != new.name) {
             self.monitor.counters.forget_group(number);
             if let Some(kernel) = &self.kernel {
                 kernel.forget_group(number);
@@ -371,8 +341,7 @@ impl Daemon {
         self.discovery.holders.follow(&self.fleet);
         log_ambiguous_names(&old, &self.fleet);
         log_unwatched_services(&old, &self.fleet);
-        self.router
-            .update_receivers(&mut self.monitor, &self.fleet)?;
+        self.router.update_receivers(&mut self.monitor, &self.fleet)?;
         if self.fleet.detail != old.detail {
             tracing::info!(
                 "metrics.detail: {}",
@@ -385,9 +354,7 @@ impl Daemon {
             );
         }
         // The receivers must know the fleet before the first ping.
-        self.router
-            .set_routes(&mut self.monitor, &self.fleet, routes)
-            .await;
+        self.router.set_routes(&mut self.monitor, &self.fleet, routes).await;
         self.monitor.set_fleet(stage);
         self.planner.free(old);
         Ok(())

@@ -26,21 +26,17 @@ pub(super) struct LinkCheck {
 /// Starts a task that answers the requests of the probers.
 pub(super) fn start(live: Arc<Live>) -> mpsc::Receiver<LinkCheck> {
     let (results, receiver) = mpsc::channel(1);
-    tokio::spawn(supervisor::task(
-        "link-check",
-        Duty::Auxiliary,
-        async move {
-            loop {
-                live.observed.probers.link_checks.notified().await;
-                let at = clock::monotonic();
-                // The log has said at the start that netlink is missing.
-                let links = threads::run(read_links).await.flatten().unwrap_or_default();
-                if results.send(LinkCheck { at, links }).await.is_err() {
-                    return;
-                }
-                sleep(PAUSE).await;
+    tokio::spawn(supervisor::task("link-check", Duty::Auxiliary, async move {
+        loop {
+            live.observed.probers.link_checks.notified().await;
+            let at = clock::monotonic();
+            // The log has said at the start that netlink is missing.
+            let links = threads::run(read_links).await.flatten().unwrap_or_default();
+            if results.send(LinkCheck { at, links }).await.is_err() {
+                return;
             }
-        },
-    ));
+            sleep(PAUSE).await;
+        }
+    }));
     receiver
 }

@@ -67,11 +67,8 @@ impl FleetLoad {
                 count * (class.ping_rate() * CONNTRACK_TIMEOUT).min(paths.into())
             };
             // The rates decide on raw frames, which carry neither of these.
-            let rate = if class.probe.is_connection() || !class.egress.is_usual() {
-                0.0
-            } else {
-                rate
-            };
+            let rate =
+                if class.probe.is_connection() || !class.egress.is_usual() { 0.0 } else { rate };
             load.rate += rate;
             let Some(path) = kind.route.path() else {
                 continue;
@@ -147,12 +144,8 @@ mod tests {
 
     #[test]
     fn load_is_summed_by_exit_and_held_against_the_limits() {
-        let target = |address: &str| {
-            Some(Target {
-                address: address.parse().ok(),
-                ..Target::default()
-            })
-        };
+        let target =
+            |address: &str| Some(Target { address: address.parse().ok(), ..Target::default() });
         let addresses = ["192.0.2.1:1", "192.0.2.1:2", "192.0.2.2:1", "198.18.0.1:1"];
         let mut fleet = Fleet::of_group("g", addresses.map(target).into());
         (fleet.classes[0].interval, fleet.classes[0].pinged) = (Duration::from_secs(10), true);
@@ -175,10 +168,7 @@ mod tests {
 
     #[test]
     fn connections_are_held_against_the_descriptors() {
-        let target = Target {
-            address: "198.18.0.1:80".parse().ok(),
-            ..Target::default()
-        };
+        let target = Target { address: "198.18.0.1:80".parse().ok(), ..Target::default() };
         let mut fleet = Fleet::of_group("g", vec![Some(target); 1_000]);
         let class = &mut fleet.classes[0];
         (class.probe, class.pinged) = (Probe::Tcp, true);

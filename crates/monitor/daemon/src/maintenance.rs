@@ -50,9 +50,7 @@ async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot
     let mut windows = maintenance.follow();
     maintenance.set_saved(maintenance.windows(), None);
     let owned_file = file.clone();
-    let saved = threads::run(move || read(&owned_file))
-        .await
-        .unwrap_or_default();
+    let saved = threads::run(move || read(&owned_file)).await.unwrap_or_default();
     for window in saved {
         maintenance.add(window);
     }
@@ -207,21 +205,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join(FILE);
         let cases = [
-            (
-                "unusable",
-                format!(r#"[{{"id":"a",{window}}},{{"id":"b",{window}"#),
-                1,
-            ),
-            (
-                "2.unusable",
-                format!(r#"[{{"id":"a",{window},"weekly":true}}]"#),
-                1,
-            ),
-            (
-                "3.unusable",
-                format!(r#"[{{"id":"a",{window}}},{{"id":7}}]"#),
-                1,
-            ),
+            ("unusable", format!(r#"[{{"id":"a",{window}}},{{"id":"b",{window}"#), 1),
+            ("2.unusable", format!(r#"[{{"id":"a",{window},"weekly":true}}]"#), 1),
+            ("3.unusable", format!(r#"[{{"id":"a",{window}}},{{"id":7}}]"#), 1),
             ("4.unusable", r#"{"version":2,"windows":[]}"#.to_owned(), 0),
         ];
         for (_, text, count) in &cases {
@@ -238,10 +224,7 @@ mod tests {
         assert_eq!(read(&file).len(), 1);
         assert!(file.exists(), "a whole file stays");
         for (ending, text, _) in cases {
-            assert_eq!(
-                fs::read_to_string(file.with_extension(ending)).unwrap(),
-                text
-            );
+            assert_eq!(fs::read_to_string(file.with_extension(ending)).unwrap(), text);
         }
     }
 }

@@ -50,13 +50,9 @@ pub(super) struct SavedHolders {
 
 impl SavedHolders {
     pub(super) async fn start(folder: &Path) -> Self {
-        let saved = FILE.read_in_time(folder, |json| {
-            FILE.parse_json(&json, |saved: &Saved| saved.format)
-        });
-        let earlier: Arc<[u64]> = saved
-            .await
-            .map(|saved| saved.keys.into())
-            .unwrap_or_default();
+        let saved =
+            FILE.read_in_time(folder, |json| FILE.parse_json(&json, |saved: &Saved| saved.format));
+        let earlier: Arc<[u64]> = saved.await.map(|saved| saved.keys.into()).unwrap_or_default();
         let (fleets, changes) = watch::channel(Update::default());
         tokio::spawn(save(folder.to_owned(), earlier.clone(), changes));
         Self { earlier, fleets }
@@ -67,8 +63,7 @@ impl SavedHolders {
         if fleet.unread.is_empty() {
             self.earlier = Arc::default();
         }
-        self.fleets
-            .send_replace((fleet.clone(), self.earlier.clone()));
+        self.fleets.send_replace((fleet.clone(), self.earlier.clone()));
     }
 }
 
@@ -79,10 +74,8 @@ async fn save(folder: PathBuf, mut on_disk: Arc<[u64]>, mut fleets: watch::Recei
         let (path, before) = (folder.clone(), on_disk.clone());
         let written = threads::run(move || {
             threads::lower_priority();
-            let saved = Saved {
-                format: FILE.format,
-                keys: fleet.whole().name_holders_with(&earlier),
-            };
+            let saved =
+                Saved { format: FILE.format, keys: fleet.whole().name_holders_with(&earlier) };
             if *saved.keys != *before {
                 FILE.replace_json(&path, &saved)?;
             }

@@ -67,12 +67,7 @@ async fn read(
     sections: Vec<Section>,
     longest: Duration,
 ) -> anyhow::Result<Config> {
-    let hangs = || {
-        format!(
-            "{} cannot be read: its disk or network share hangs",
-            path.display()
-        )
-    };
+    let hangs = || format!("{} cannot be read: its disk or network share hangs", path.display());
     let place = reads.try_acquire_owned().with_context(hangs)?;
     let file = path.clone();
     let reading = threads::run(move || {
@@ -204,32 +199,16 @@ mod tests {
         let soon = Duration::from_millis(20);
         let (most, reads) = (MAX_READS, Arc::new(Semaphore::new(MAX_READS)));
         for _ in 1..most {
-            let error = read(reads.clone(), pipe.clone(), Vec::new(), soon)
-                .await
-                .unwrap_err();
+            let error = read(reads.clone(), pipe.clone(), Vec::new(), soon).await.unwrap_err();
             assert!(error.to_string().contains("hangs"), "{error}");
-            assert!(
-                read(reads.clone(), file.clone(), Vec::new(), READ_TIMEOUT)
-                    .await
-                    .is_ok()
-            );
+            assert!(read(reads.clone(), file.clone(), Vec::new(), READ_TIMEOUT).await.is_ok());
         }
-        read(reads.clone(), pipe.clone(), Vec::new(), soon)
-            .await
-            .unwrap_err();
-        assert!(
-            read(reads.clone(), file.clone(), Vec::new(), READ_TIMEOUT)
-                .await
-                .is_err()
-        );
+        read(reads.clone(), pipe.clone(), Vec::new(), soon).await.unwrap_err();
+        assert!(read(reads.clone(), file.clone(), Vec::new(), READ_TIMEOUT).await.is_err());
         // They continue as soon as the file can be read.
         drop(OpenOptions::new().write(true).open(&pipe));
         let all = reads.acquire_many(most as u32).await;
         drop(all.unwrap());
-        assert!(
-            read(reads.clone(), file, Vec::new(), READ_TIMEOUT)
-                .await
-                .is_ok()
-        );
+        assert!(read(reads.clone(), file, Vec::new(), READ_TIMEOUT).await.is_ok());
     }
 }

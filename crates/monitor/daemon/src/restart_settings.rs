@@ -22,35 +22,16 @@ impl RestartSettings {
             ("engine", transmit.engine.name().to_owned()),
             (
                 "probers",
-                transmit
-                    .probers
-                    .map_or_else(|| "auto".to_owned(), |probers| word(&probers)),
+                transmit.probers.map_or_else(|| "auto".to_owned(), |probers| word(&probers)),
             ),
             ("pumps", word(&transmit.pumps)),
             ("source_ports", word(&transmit.paths)),
-            (
-                "source_port",
-                transmit.first_port.map_or_else(any, |port| word(&port)),
-            ),
-            (
-                "xdp",
-                config
-                    .xdp
-                    .map_or_else(|| "off".to_owned(), |want| word(&want)),
-            ),
-            (
-                "interfaces",
-                config
-                    .interfaces
-                    .as_ref()
-                    .map_or_else(any, |only| only.join(", ")),
-            ),
+            ("source_port", transmit.first_port.map_or_else(any, |port| word(&port))),
+            ("xdp", config.xdp.map_or_else(|| "off".to_owned(), |want| word(&want))),
+            ("interfaces", config.interfaces.as_ref().map_or_else(any, |only| only.join(", "))),
             ("services.port", word(&config.beats.port)),
         ];
-        Self {
-            values,
-            cluster: config.cluster.as_ref().map(ClusterConfig::without_keys),
-        }
+        Self { values, cluster: config.cluster.as_ref().map(ClusterConfig::without_keys) }
     }
 
     /// Logs a warning for each key with another value in the new configuration.

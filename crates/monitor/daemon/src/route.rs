@@ -55,14 +55,7 @@ impl Router {
         hops: HopFinder,
         traffic_class: u8,
     ) -> Self {
-        Self {
-            network,
-            interfaces,
-            hops,
-            hops_due: false,
-            traffic_class,
-            usage: Usage::default(),
-        }
+        Self { network, interfaces, hops, hops_due: false, traffic_class, usage: Usage::default() }
     }
 
     /// Starts to find the next hops of a fleet.
@@ -114,9 +107,7 @@ impl Router {
         let has_failed =
             |&index: &InterfaceIndex| network.link(index).is_none_or(|link| !link.works);
         let earlier = monitor.hop_interfaces().iter();
-        let failed: Vec<_> = earlier
-            .map(|&index| Some(index).filter(has_failed))
-            .collect();
+        let failed: Vec<_> = earlier.map(|&index| Some(index).filter(has_failed)).collect();
         // The prober must know a number before it is in a row.
         monitor.set_links(routes.links, hops.interfaces);
         let now = clock::monotonic();
@@ -133,14 +124,8 @@ impl Router {
     /// Updates the engines of every interface in use.
     pub(super) async fn update_engines(&mut self, monitor: &mut Monitor) {
         let network = self.network.borrow().clone();
-        let [used, others] = self
-            .usage
-            .interfaces
-            .each_ref()
-            .map(|of| network.served(of));
-        let engines = self
-            .interfaces
-            .follow(&network, [&used, &others], &self.usage.load, monitor);
+        let [used, others] = self.usage.interfaces.each_ref().map(|of| network.served(of));
+        let engines = self.interfaces.follow(&network, [&used, &others], &self.usage.load, monitor);
         let engines = engines.await;
         self.warn_of_limits();
         self.warn_of_excuses(monitor, &network);
@@ -169,11 +154,7 @@ impl Router {
         let links = served.into_iter().filter_map(|index| network.link(index));
         let links = links.filter(|link| !link.loopback);
         let veth = |link: &Link| {
-            if link.is_veth {
-                facts(link)
-            } else {
-                VethFacts::default()
-            }
+            if link.is_veth { facts(link) } else { VethFacts::default() }
         };
         links.map(|link| (link, veth(link))).collect()
     }
@@ -183,9 +164,7 @@ impl Router {
         let (usage, now) = (&mut self.usage, clock::monotonic());
         usage.excuses.add(monitor.live.observed.excused.take(), now);
         let counter = |nic| usage.frame_losses.counter(nic);
-        let notes = usage
-            .excuses
-            .report(&usage.load.probe_rates, network, counter);
+        let notes = usage.excuses.report(&usage.load.probe_rates, network, counter);
         monitor.metrics.excused_pings.store(notes.into());
     }
 
@@ -206,9 +185,7 @@ impl Router {
         lossy.retain(|&(link, veth)| self.usage.frame_losses.is_lossy(link, veth));
         let newest = network.links.iter().map(|link| {
             let mut unreported = self.usage.unreported.iter();
-            unreported
-                .find(|newer| newer.index == link.index)
-                .unwrap_or(link)
+            unreported.find(|newer| newer.index == link.index).unwrap_or(link)
         });
         let carriers = carriers(&newest.collect::<Vec<_>>());
         let used = self.usage.interfaces.concat();
@@ -234,10 +211,7 @@ impl Router {
             let master = link.master.and_then(|master| network.link(master));
             let bond = master.filter(|master| receiver(monitor, master) == Receive::XdpNative);
             let bond = bond.and_then(|bond| own.iter().find(|of| of.index == bond.index));
-            Interface {
-                index: link.index,
-                ..bond.unwrap_or(interface).clone()
-            }
+            Interface { index: link.index, ..bond.unwrap_or(interface).clone() }
         };
         let interfaces: Vec<_> = network.links.iter().zip(&own).map(as_received).collect();
         monitor.set_interfaces(&interfaces, self.usage.links_checked);

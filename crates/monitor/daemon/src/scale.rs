@@ -103,13 +103,7 @@ impl Daemon {
     /// If the kernel's programs cannot be updated.
     pub(super) async fn scale(&mut self) -> anyhow::Result<()> {
         let probers = self.monitor.probers();
-        let busiest = self
-            .monitor
-            .live
-            .observed
-            .probers
-            .busy()
-            .fold(0.0, f64::max);
+        let busiest = self.monitor.live.observed.probers.busy().fold(0.0, f64::max);
         self.scale.busy_checks = match busiest {
             SATURATED.. => self.scale.busy_checks + 3,
             BUSY.. => self.scale.busy_checks + 1,
@@ -131,8 +125,7 @@ impl Daemon {
             return Ok(());
         }
         // The receivers must know its ports before the first ping.
-        self.router
-            .update_receivers(&mut self.monitor, &self.fleet)?;
+        self.router.update_receivers(&mut self.monitor, &self.fleet)?;
         self.router.interfaces.equip(&self.monitor).await?;
         self.router.update_engines(&mut self.monitor).await;
         self.monitor.share(self.fleet.clone());

@@ -103,27 +103,18 @@ pub struct Features(pub Vec<Box<dyn Feature>>);
 impl Features {
     /// Returns their sections of the configuration.
     pub fn sections(&self) -> Vec<Section> {
-        self.0
-            .iter()
-            .filter_map(|feature| feature.section())
-            .collect()
+        self.0.iter().filter_map(|feature| feature.section()).collect()
     }
 
     /// Calls [`Feature::open`] of each.
     pub async fn open(&mut self, flags: &ArgMatches, storage: &Path) -> anyhow::Result<()> {
-        let opened = self
-            .0
-            .iter_mut()
-            .map(|feature| feature.open(flags, storage));
+        let opened = self.0.iter_mut().map(|feature| feature.open(flags, storage));
         futures_util::future::try_join_all(opened).await.map(drop)
     }
 
     /// Calls [`Feature::attach`] of each.
     pub fn attach(&mut self, live: &Live, config: &FeatureConfig) -> Vec<Arc<dyn Topic>> {
-        self.0
-            .iter_mut()
-            .filter_map(|feature| feature.attach(live, config))
-            .collect()
+        self.0.iter_mut().filter_map(|feature| feature.attach(live, config)).collect()
     }
 
     /// Calls [`Feature::start`] of each.

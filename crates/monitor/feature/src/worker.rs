@@ -79,11 +79,7 @@ impl Exit {
             let _running = running;
             run();
         })?;
-        Ok(Self {
-            ended,
-            detector,
-            timeout,
-        })
+        Ok(Self { ended, detector, timeout })
     }
 }
 

@@ -173,10 +173,7 @@ impl FleetHistory {
         // Start with the file that was current when the window began, or earlier if a target may still have been booting,
         // or may still count after its removal.
         let since = window.start.saturating_sub(BOOT_TIME + LINGER);
-        let files = &files[files
-            .iter()
-            .take_while(|file| file.time.end < since)
-            .count()..];
+        let files = &files[files.iter().take_while(|file| file.time.end < since).count()..];
         let mut copies = copies::best(folder)?;
         copies.retain(|(time, _)| time.end > since);
         let mut splice = Splice::new(copies);
@@ -195,12 +192,8 @@ impl FleetHistory {
             snapshot,
             history.roster_since(window.start + files[0].skew),
         )?;
-        let gaps: TimeSet = history
-            .gaps
-            .iter()
-            .cloned()
-            .chain(std::iter::once(0..complete))
-            .collect();
+        let gaps: TimeSet =
+            history.gaps.iter().cloned().chain(std::iter::once(0..complete)).collect();
         history.recorded = gaps.gaps_within(0..history.now).collect();
         history.coverage = history.epochs.coverage(window, &history.recorded, now);
         if service.is_none() {
@@ -219,12 +212,7 @@ impl FleetHistory {
         let (mut is_first, mut follows_gap, mut taken) = (true, true, Ok(()));
         // The modification time of the previous file, and the skew of the previous record.
         let (mut written, mut skew_before) = (None, files[0].skew);
-        for &DatedFile {
-            ref file,
-            ref time,
-            skew,
-        } in files
-        {
+        for &DatedFile { ref file, ref time, skew } in files {
             self.epochs.set_skew(file.begun, skew);
             let damage = file.visit_for(window, |record| {
                 let (written, skew_before) =
@@ -234,11 +222,8 @@ impl FleetHistory {
                     Record::Start { at, known_until } => {
                         // If the file before ended much earlier, the files in between were deleted or set aside.
                         let written = written.filter(|&written| written + STALE < known_until);
-                        let start = if is_first {
-                            0
-                        } else {
-                            written.unwrap_or(known_until) + skew_before
-                        };
+                        let start =
+                            if is_first { 0 } else { written.unwrap_or(known_until) + skew_before };
                         // The states that are restated now have older times.
                         if at + skew >= self.upgraded {
                             self.upgraded = 0;
@@ -264,8 +249,7 @@ impl FleetHistory {
                     taken = self.take(splice);
                 }
             })?;
-            self.damage
-                .extend(damage.filter(|_| time.start < window.end));
+            self.damage.extend(damage.filter(|_| time.start < window.end));
             written = file.known_until().ok();
         }
         if is_first {
@@ -289,8 +273,7 @@ impl FleetHistory {
                         let time = event.time + file.skew;
                         self.add(PastEvent { time, ..event });
                     }
-                    self.spans
-                        .add_copy(&time, excerpt.spans, file.skew, &mut self.numbers);
+                    self.spans.add_copy(&time, excerpt.spans, file.skew, &mut self.numbers);
                 }
             }
         }
@@ -303,11 +286,7 @@ impl FleetHistory {
             return;
         }
         let is_cut_off = event.to == Some(State::Unknown) && event.facts.kind.is_cut_off();
-        let to = if is_cut_off {
-            Some(State::Dead)
-        } else {
-            event.to
-        };
+        let to = if is_cut_off { Some(State::Dead) } else { event.to };
         let (mut cause, is_discovered) = (0, event.facts.kind == CauseKind::Discovered);
         let lapse = event.lapse().filter(|_| event.time >= self.upgraded);
         if lapse.is_some() || matches!(to, Some(State::Dead | State::Zombie)) {
@@ -321,12 +300,7 @@ impl FleetHistory {
                 });
         }
         let number = self.numbers.of_event(&event.group, &event.target);
-        let change = StateChange {
-            at: event.time,
-            from: event.from,
-            to,
-            cause,
-        };
+        let change = StateChange { at: event.time, from: event.from, to, cause };
         match &mut self.service {
             Some(service) if event.service.is_some() => {
                 return service.change(number, change, lapse, &self.gaps);
@@ -335,21 +309,14 @@ impl FleetHistory {
             _ => {}
         }
         let timeline = self.timelines.get_mut(number);
-        let left = event
-            .from
-            .is_none()
-            .then(|| self.resting.remove(&*event.target))
-            .flatten();
+        let left = event.from.is_none().then(|| self.resting.remove(&*event.target)).flatten();
         if to.is_none() && timeline.uncounted_since(event.time, &self.gaps) == Some(event.time) {
-            self.resting
-                .insert(event.target, (event.time, timeline.cause()));
+            self.resting.insert(event.target, (event.time, timeline.cause()));
         }
         // Discovery may drop a host before its verdict, so a silent one counts too.
         let if_silent = (event.from == Some(State::Critical)).then_some(event.time);
         if to.is_none()
-            && let Some(since) = timeline
-                .uncounted_since(event.time, &self.gaps)
-                .or(if_silent)
+            && let Some(since) = timeline.uncounted_since(event.time, &self.gaps).or(if_silent)
         {
             let departures = self.departures.entry(event.group).or_default();
             departures.push(Departure {
@@ -390,12 +357,7 @@ impl FleetHistory {
             (self.members, latest) = (Arc::new(members.membership), members.ended);
         }
         let update = maintenance.update(maintenance.read(folder, &mut self.damage)?, self.now);
-        latest.extend(
-            update
-                .ended
-                .into_iter()
-                .chain(maintenance.open_spans(&update.membership)),
-        );
+        latest.extend(update.ended.into_iter().chain(maintenance.open_spans(&update.membership)));
         let journal = Journal::visit(folder, since, |span| {
             self.spans.add(span, &mut self.numbers);
         })?;
@@ -475,11 +437,7 @@ impl FleetHistory {
 
     /// Returns from when on the roster knows better than the events what existed. It has no services.
     fn roster_begun(&self) -> u64 {
-        if self.service.is_some() {
-            u64::MAX
-        } else {
-            self.members.begun
-        }
+        if self.service.is_some() { u64::MAX } else { self.members.begun }
     }
 
     /// Returns the numbering of targets that cohorts use.
@@ -521,9 +479,8 @@ impl FleetHistory {
             .within(0..self.now)
             .find(|outage| outage.end > period.start)
             .filter(|outage| outage.start < period.end);
-        let start = first.map_or(period.start, |outage| {
-            outage.start.max(period.start.saturating_sub(LEAD))
-        });
+        let start = first
+            .map_or(period.start, |outage| outage.start.max(period.start.saturating_sub(LEAD)));
         let end = period.end.min(self.member_until(number).unwrap_or(0));
         let period = start..end.max(start);
         let counted = timeline.count(&period, &self.coverage, &maintenance, self.roster_begun());
@@ -550,17 +507,13 @@ impl FleetHistory {
         for &number in &eventful {
             has_events[number as usize] = true;
         }
-        let quiet = self
-            .spans
-            .quiet_cohorts(&has_events, &self.members, &self.whole, snapshot);
+        let quiet = self.spans.quiet_cohorts(&has_events, &self.members, &self.whole, snapshot);
         let state = |number| {
             let index = TargetIndex(number);
             let target = self.whole.fleet.target(index);
             target.map_or(State::Up, |_| self.whole.state(index, snapshot))
         };
-        let eventful = eventful
-            .into_iter()
-            .map(move |number| (state(number), vec![number]));
+        let eventful = eventful.into_iter().map(move |number| (state(number), vec![number]));
         eventful.chain(quiet)
     }
 
@@ -568,9 +521,7 @@ impl FleetHistory {
         let (timeline, maintenance) = self.timeline_of(number, state);
         let counter = timeline.counter(&self.coverage, &maintenance, self.roster_begun());
         let mut counted_until = 0;
-        let periods = self
-            .spans
-            .periods(number, self.numbers.fleet(), &self.members);
+        let periods = self.spans.periods(number, self.numbers.fleet(), &self.members);
         let periods = periods.into_iter().filter_map(|(time, labels)| {
             let time =
                 time.start.max(counted_until)..self.counts_until(number, time.end).min(self.now);
@@ -579,10 +530,8 @@ impl FleetHistory {
             }
             counted_until = time.end;
             let availability = counter.count(&time);
-            (availability != Availability::default()).then_some(TargetPeriod {
-                labels,
-                availability,
-            })
+            (availability != Availability::default())
+                .then_some(TargetPeriod { labels, availability })
         });
         periods.collect()
     }

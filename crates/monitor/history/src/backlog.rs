@@ -58,10 +58,7 @@ impl Inbox {
     }
 
     fn reset(&self, capacity: usize) {
-        let empty = Queue {
-            capacity,
-            ..Queue::default()
-        };
+        let empty = Queue { capacity, ..Queue::default() };
         let dropped = std::mem::replace(&mut *self.queue(), empty);
         // Outside of the lock.
         drop(dropped);
@@ -135,9 +132,7 @@ impl Backlog {
     /// Returns since when events were dropped, once all earlier ones are taken.
     pub fn overflow(&self) -> Option<Moment> {
         let queue = self.inbox.queue();
-        queue
-            .overflow
-            .filter(|_| self.taken.is_empty() && queue.events.is_empty())
+        queue.overflow.filter(|_| self.taken.is_empty() && queue.events.is_empty())
     }
 
     /// Waits until there is an event.

@@ -59,11 +59,7 @@ struct Transfer {
 impl Transfer {
     fn new(id: u64, bytes: Vec<u8>) -> Self {
         let deadline = Instant::now() + TIMEOUT;
-        Self {
-            id,
-            bytes,
-            deadline,
-        }
+        Self { id, bytes, deadline }
     }
 }
 
@@ -83,9 +79,7 @@ struct CatchUp<'a> {
 /// Catches up until the sender of `closed` is dropped. Outside of a cluster it returns at once.
 pub(super) fn run(live: &Live, folder: HistoryFolder, closed: &watch::Receiver<()>) {
     let topic = live.extensions.board::<HistoryTopic>();
-    let Some((peers, inbox)) = topic
-        .peers()
-        .and_then(|peers| Some((peers, peers.take_inbox()?)))
+    let Some((peers, inbox)) = topic.peers().and_then(|peers| Some((peers, peers.take_inbox()?)))
     else {
         return;
     };
@@ -123,9 +117,7 @@ impl<'a> CatchUp<'a> {
         let message = supervisor::receive(inbox, TICK);
         let (ranked, setting) = (self.peers.take_ranked(), self.board.clock.read());
         let extended = self.ledger.extend(ranked, setting.now(), setting.skew);
-        self.board
-            .whole_since
-            .store(self.ledger.whole_since(), Relaxed);
+        self.board.whole_since.store(self.ledger.whole_since(), Relaxed);
         match message {
             Ok((from, Message::Ask { id, request })) => self.answer(from, id, &request)?,
             Ok((from, Message::More { id, offset })) => self.send_part(from, id, offset),
@@ -218,10 +210,7 @@ impl<'a> CatchUp<'a> {
     }
 
     fn send_part(&mut self, peer: usize, id: u64, offset: usize) {
-        let Some(transfer) = self
-            .outgoing
-            .get_mut(&peer)
-            .filter(|transfer| transfer.id == id)
+        let Some(transfer) = self.outgoing.get_mut(&peer).filter(|transfer| transfer.id == id)
         else {
             return;
         };

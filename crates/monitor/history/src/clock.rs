@@ -44,10 +44,7 @@ impl ClockSetting {
 
     fn step_since(self, earlier: Self) -> Option<i64> {
         // Subtract first: rounding each offset could add a millisecond to the skew.
-        clock::step(
-            0,
-            self.offset.wrapping_sub(earlier.offset) as i64 / MILLISECOND,
-        )
+        clock::step(0, self.offset.wrapping_sub(earlier.offset) as i64 / MILLISECOND)
     }
 }
 
@@ -64,10 +61,7 @@ impl Default for HistoryClock {
     fn default() -> Self {
         let offset = clock::offset();
         Self {
-            setting: Mutex::new(ClockSetting {
-                offset,
-                ..ClockSetting::default()
-            }),
+            setting: Mutex::new(ClockSetting { offset, ..ClockSetting::default() }),
             #[cfg(test)]
             error: 0.into(),
         }

@@ -90,15 +90,8 @@ pub(super) struct WholeFleet {
 
 impl WholeFleet {
     pub fn of(snapshot: &Snapshot<'_>) -> Self {
-        let shared = snapshot
-            .live
-            .shared
-            .get()
-            .map(|shared| shared.judged.load_full());
-        let fleet = shared
-            .as_ref()
-            .map_or(&snapshot.fleet, |judged| &judged.fleet)
-            .clone();
+        let shared = snapshot.live.shared.get().map(|shared| shared.judged.load_full());
+        let fleet = shared.as_ref().map_or(&snapshot.fleet, |judged| &judged.fleet).clone();
         Self { fleet, shared }
     }
 
@@ -112,12 +105,7 @@ impl WholeFleet {
     pub fn service_state(&self, service: ServiceIndex, snapshot: &Snapshot<'_>) -> State {
         match &self.shared {
             Some(judged) => judged.service_verdicts.get(service).state(),
-            None => snapshot
-                .live
-                .published
-                .service_verdicts
-                .get(service)
-                .state(),
+            None => snapshot.live.published.service_verdicts.get(service).state(),
         }
     }
 }
@@ -153,10 +141,7 @@ pub(super) struct SpanIndex {
 
 impl SpanIndex {
     pub fn new(filter: LabelFilter) -> Self {
-        Self {
-            filter: Some(filter),
-            ..Self::default()
-        }
+        Self { filter: Some(filter), ..Self::default() }
     }
 
     /// Adds the spans of a copy that covers `time`. They replace all maintenance in that time, and the membership of their targets.
@@ -170,19 +155,8 @@ impl SpanIndex {
         self.copied.push(time.clone());
         for span in spans {
             let steady = span.since + skew..span.until.saturating_add(skew);
-            let Range {
-                start: since,
-                end: until,
-            } = overlap(&steady, time);
-            self.link(
-                Span {
-                    since,
-                    until,
-                    ..span
-                },
-                Some(self.copied.len() as u32 - 1),
-                numbers,
-            );
+            let Range { start: since, end: until } = overlap(&steady, time);
+            self.link(Span { since, until, ..span }, Some(self.copied.len() as u32 - 1), numbers);
         }
     }
 
@@ -245,21 +219,17 @@ impl SpanIndex {
         number: u32,
         counts: fn(&IndexedSpan) -> bool,
     ) -> impl Iterator<Item = Range<u64>> {
-        self.of(number, SpanKind::Maintenance)
-            .filter(move |span| counts(span))
-            .flat_map(|span| {
-                let time = span.time.clone();
-                let copied = self.copied.iter().filter(|_| span.copy.is_none());
-                let replaced: TimeSet = copied.map(|copied| overlap(copied, &time)).collect();
-                replaced.gaps_within(time).collect::<Vec<_>>()
-            })
+        self.of(number, SpanKind::Maintenance).filter(move |span| counts(span)).flat_map(|span| {
+            let time = span.time.clone();
+            let copied = self.copied.iter().filter(|_| span.copy.is_none());
+            let replaced: TimeSet = copied.map(|copied| overlap(copied, &time)).collect();
+            replaced.gaps_within(time).collect::<Vec<_>>()
+        })
     }
 
     /// Returns when the last span of membership of a target ended.
     pub fn last_member_time(&self, number: u32) -> Option<u64> {
-        self.of(number, SpanKind::Members)
-            .map(|span| span.time.end)
-            .max()
+        self.of(number, SpanKind::Members).map(|span| span.time.end).max()
     }
 
     /// Returns when a target was configured, and with which labels, the oldest period first. Periods can overlap.
@@ -270,19 +240,13 @@ impl SpanIndex {
         members: &Membership,
     ) -> Vec<(Range<u64>, Labels<'a>)> {
         let index = TargetIndex(number);
-        let current = fleet.target(index).map(|target| {
-            (
-                members.since(index)..u64::MAX,
-                (Labels::Current(fleet, target), 0),
-            )
-        });
+        let current = fleet
+            .target(index)
+            .map(|target| (members.since(index)..u64::MAX, (Labels::Current(fleet, target), 0)));
         let (mut own, mut copied, mut replaced) = (Vec::from_iter(current), Vec::new(), Vec::new());
         for span in self.of(number, SpanKind::Members) {
             let (group, labels) = self.labels.get(span.labels);
-            let period = (
-                span.time.clone(),
-                (Labels::Past(group, labels), span.digest),
-            );
+            let period = (span.time.clone(), (Labels::Past(group, labels), span.digest));
             if let Some(copy) = span.copy {
                 copied.push(period);
                 replaced.push(self.copied[copy as usize].clone());
@@ -303,10 +267,7 @@ impl SpanIndex {
         let own = own
             .into_iter()
             .flat_map(|(time, labels)| replaced.gaps_within(time).map(move |time| (time, labels)));
-        let mut periods: Vec<_> = own
-            .chain(copied)
-            .filter(|(time, _)| !time.is_empty())
-            .collect();
+        let mut periods: Vec<_> = own.chain(copied).filter(|(time, _)| !time.is_empty()).collect();
         periods.sort_by_key(|(time, _)| time.start);
         // An outage across the edge of a copy would otherwise count twice.
         periods.dedup_by(|(next, labels), (time, same)| {
@@ -348,11 +309,7 @@ impl SpanIndex {
                 let place = match last[usize::from(is_pending)] {
                     Some((before, place)) if before == key => place,
                     _ => *places.entry((key, is_pending)).or_insert_with(|| {
-                        let state = if is_pending {
-                            State::Pending
-                        } else {
-                            State::Up
-                        };
+                        let state = if is_pending { State::Pending } else { State::Up };
                         cohorts.push((state, Vec::new()));
                         cohorts.len() - 1
                     }),

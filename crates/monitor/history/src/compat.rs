@@ -64,11 +64,7 @@ pub(crate) mod only_in_json {
     use super::CauseFacts;
 
     pub fn serialize<S: Serializer>(facts: &CauseFacts, to: S) -> Result<S::Ok, S::Error> {
-        if to.is_human_readable() {
-            facts.serialize(to)
-        } else {
-            to.serialize_unit()
-        }
+        if to.is_human_readable() { facts.serialize(to) } else { to.serialize_unit() }
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<CauseFacts, D::Error> {

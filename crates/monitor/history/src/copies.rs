@@ -42,18 +42,10 @@ pub(super) struct Excerpt {
 /// The facts of the events come last, as in a record.
 impl Serialize for Excerpt {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let stored = self
-            .events
-            .iter()
-            .map(|event| facts::write(&event.facts, &event.cause, Vec::new()));
+        let stored =
+            self.events.iter().map(|event| facts::write(&event.facts, &event.cause, Vec::new()));
         let stored: Vec<_> = stored.collect::<Result<_, _>>().map_err(S::Error::custom)?;
-        let Self {
-            time,
-            rank,
-            events,
-            spans,
-            incidents,
-        } = self;
+        let Self { time, rank, events, spans, incidents } = self;
         (time, rank, events, spans, incidents, stored).serialize(to)
     }
 }
@@ -62,13 +54,7 @@ impl<'de> Deserialize<'de> for Excerpt {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let (time, rank, events, spans, incidents, TrailingFacts(stored)) =
             Deserialize::deserialize(from)?;
-        let mut excerpt = Self {
-            time,
-            rank,
-            events,
-            spans,
-            incidents,
-        };
+        let mut excerpt = Self { time, rank, events, spans, incidents };
         for (at, event) in excerpt.events.iter_mut().enumerate() {
             event.facts = facts::read(stored.get(at).map_or(&[], Vec::as_slice), &event.cause);
         }
@@ -84,11 +70,7 @@ impl Excerpt {
             cutter.push(event);
         }
         let (time, events) = cutter.finish();
-        Self {
-            time,
-            events,
-            ..self
-        }
+        Self { time, events, ..self }
     }
 }
 
@@ -105,22 +87,12 @@ pub(super) struct CopyFile {
 
 impl CopyFile {
     fn parse(path: PathBuf) -> Option<Self> {
-        path.extension()
-            .filter(|extension| *extension == EXTENSION)?;
+        path.extension().filter(|extension| *extension == EXTENSION)?;
         let numbers = path.file_stem()?.to_str()?.split('-');
         let numbers: Option<Vec<u64>> = numbers.map(|number| number.parse().ok()).collect();
         let [start, end, skew, heard, monitors, preference] = numbers?.try_into().ok()?;
         end.checked_add(skew).filter(|_| start < end)?;
-        Some(Self {
-            path,
-            time: start..end,
-            skew,
-            rank: Rank {
-                heard,
-                monitors,
-                preference,
-            },
-        })
+        Some(Self { path, time: start..end, skew, rank: Rank { heard, monitors, preference } })
     }
 
     /// Reads the part of the copy that lies in a period of steady time; `None` if the file is gone or damaged. A damaged file is
@@ -173,11 +145,7 @@ pub(super) fn write(events: &Path, mut excerpt: Excerpt, skew: u64) -> io::Resul
         event.id = last;
     }
     let Range { start, end } = excerpt.time;
-    let Rank {
-        heard,
-        monitors,
-        preference,
-    } = excerpt.rank;
+    let Rank { heard, monitors, preference } = excerpt.rank;
     let name = format!("{start}-{end}-{skew}-{heard}-{monitors}-{preference}.{EXTENSION}");
     fs::create_dir_all(folder(events))?;
     replace(&folder(events).join(name), &encode(&excerpt)?, 0o600)
@@ -194,19 +162,13 @@ pub fn add_copied_incidents(
     most: usize,
     is_wanted: &dyn Fn(&Incident) -> bool,
 ) -> io::Result<()> {
-    let mut ids: HashSet<_> = found
-        .iter()
-        .map(|known| known.headline.id.clone())
-        .collect();
+    let mut ids: HashSet<_> = found.iter().map(|known| known.headline.id.clone()).collect();
     for (time, file) in best(events)?.into_iter().rev() {
         let oldest = found.last().filter(|_| found.len() >= most);
         if oldest.is_some_and(|oldest| oldest.headline.ended >= Some(file.time.end)) {
             break;
         }
-        let texts = file
-            .read(&time)?
-            .into_iter()
-            .flat_map(|excerpt| excerpt.incidents);
+        let texts = file.read(&time)?.into_iter().flat_map(|excerpt| excerpt.incidents);
         let incidents = texts.filter_map(|text| serde_json::from_str::<Incident>(&text).ok());
         let new = incidents
             .filter(|incident| is_wanted(incident) && ids.insert(incident.headline.id.clone()));

@@ -23,9 +23,7 @@ pub(crate) fn planned<'a>(
     let parents = numbers.known().filter(|&(name, number)| {
         cuts.contains_key(&Some(name)) && spans.timed_maintenance(number).next().is_some()
     });
-    let parents: Vec<_> = parents
-        .map(|(name, number)| (name, TargetIndex(number)))
-        .collect();
+    let parents: Vec<_> = parents.map(|(name, number)| (name, TargetIndex(number))).collect();
     let behind = hosts_behind(numbers.fleet(), parents.iter().map(|&(_, parent)| parent));
     for (name, parent) in parents {
         let hosts: Vec<_> = behind[&parent].iter().map(|&host| past_of(host)).collect();
@@ -36,9 +34,7 @@ pub(crate) fn planned<'a>(
             cuts.entry(Some(name)).or_default().extend(covered);
         }
     }
-    names
-        .map(|name| cuts[&name].iter().cloned().collect())
-        .collect()
+    names.map(|name| cuts[&name].iter().cloned().collect()).collect()
 }
 
 /// Returns for each of these parents the hosts whose only path leads through it. One of a

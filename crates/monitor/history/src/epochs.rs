@@ -39,9 +39,8 @@ impl Epochs {
     /// unobserved.
     pub fn coverage(&self, window: &Range<u64>, recorded: &TimeSet, now: u64) -> HistoryCoverage {
         let shifted = |time: &Range<u64>, skew: u64| time.start + skew..time.end + skew;
-        let mut steady: Vec<_> = (self.0.iter())
-            .map(|(time, skew)| overlap(time, &shifted(window, *skew)))
-            .collect();
+        let mut steady: Vec<_> =
+            (self.0.iter()).map(|(time, skew)| overlap(time, &shifted(window, *skew))).collect();
         // A window that ends now also covers records that a step back has left in the future.
         if let Some((_, skew)) = self.0.last().filter(|_| window.end >= now) {
             steady.push(shifted(window, *skew));
@@ -54,10 +53,7 @@ impl Epochs {
             unobserved.extend(covered.gaps_within(own).map(|gap| shifted(&gap, *skew)));
         }
         HistoryCoverage {
-            observed: steady
-                .into_iter()
-                .flat_map(|time| recorded.within(time))
-                .collect(),
+            observed: steady.into_iter().flat_map(|time| recorded.within(time)).collect(),
             unobserved: unobserved.into_iter().collect(),
         }
     }
@@ -87,15 +83,9 @@ mod tests {
         epochs.set_skew(500, 0);
         epochs.set_skew(1_000, 900);
         let recorded = [500..1_010, 1_920..2_000].into_iter().collect();
-        let HistoryCoverage {
-            observed,
-            unobserved,
-        } = epochs.coverage(&window, &recorded, 1_100);
-        [observed, unobserved].map(|set| {
-            set.within(0..u64::MAX)
-                .map(|part| (part.start, part.end))
-                .collect()
-        })
+        let HistoryCoverage { observed, unobserved } = epochs.coverage(&window, &recorded, 1_100);
+        [observed, unobserved]
+            .map(|set| set.within(0..u64::MAX).map(|part| (part.start, part.end)).collect())
     }
 
     #[test]
@@ -105,9 +95,6 @@ mod tests {
             coverage(900..1_100),
             [vec![(900, 1_000), (1_920, 2_000)], vec![(1_900, 1_920)]]
         );
-        assert_eq!(
-            coverage(50..120),
-            [vec![(1_000, 1_010)], vec![(50, 100), (1_010, 1_020)]]
-        );
+        assert_eq!(coverage(50..120), [vec![(1_000, 1_010)], vec![(50, 100), (1_010, 1_020)]]);
     }
 }

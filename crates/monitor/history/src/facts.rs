@@ -123,21 +123,13 @@ fn details(facts: &CauseFacts, words: &str) -> Vec<StoredDetail> {
     let single = [
         facts.details.icmp_error.map(Detail::IcmpError),
         facts.details.sender.map(address).map(Detail::Sender),
-        facts
-            .details
-            .failure
-            .map(Failure::to_number)
-            .map(Detail::Failure),
+        facts.details.failure.map(Failure::to_number).map(Detail::Failure),
         (facts.details.redirected_to.as_deref().map(store)).map(Detail::RedirectedTo),
         (facts.details.description.as_deref().map(store)).map(Detail::Description),
         path.map(Detail::Path),
         facts.details.text.as_deref().map(store).map(Detail::Text),
     ];
-    let failed = facts
-        .details
-        .failed
-        .iter()
-        .map(|name| Detail::Failed(store(name)));
+    let failed = facts.details.failed.iter().map(|name| Detail::Failed(store(name)));
     failed.chain(single.into_iter().flatten()).collect()
 }
 

@@ -53,11 +53,7 @@ pub fn files(folder: &Path) -> io::Result<Vec<HistoryFile>> {
         let path = entry.ok()?.path();
         let is_ours = path.extension()? == EXTENSION;
         let begun = path.file_stem()?.to_str()?.parse().ok()?;
-        is_ours.then_some(HistoryFile {
-            begun,
-            path,
-            is_closed: true,
-        })
+        is_ours.then_some(HistoryFile { begun, path, is_closed: true })
     };
     let mut files: Vec<_> = entries.filter_map(file).collect();
     files.sort();
@@ -95,11 +91,7 @@ pub fn dated_files(folder: &Path) -> io::Result<Vec<DatedFile>> {
             }
             start = start.min(at);
         }
-        dated.push(DatedFile {
-            file,
-            time: start..u64::MAX,
-            skew,
-        });
+        dated.push(DatedFile { file, time: start..u64::MAX, skew });
     }
     Ok(dated)
 }
@@ -226,21 +218,12 @@ impl HistoryWriter {
         let known_until = last.map_or(Ok(0), |_| known_until(&file.metadata()?))?;
         // A record that was being written when the monitor was killed is no longer of use.
         let bytes = fs::read(&path)?;
-        let whole = bytes
-            .iter()
-            .rposition(|&byte| byte == 0)
-            .map_or(0, |end| end + 1);
+        let whole = bytes.iter().rposition(|&byte| byte == 0).map_or(0, |end| end + 1);
         if whole < bytes.len() {
             file.set_len(whole as u64)?;
             file.set_modified(UNIX_EPOCH + Duration::from_millis(known_until))?;
         }
-        let writer = Self {
-            folder: folder.to_owned(),
-            most,
-            file,
-            path,
-            sizes: [0, whole as u64],
-        };
+        let writer = Self { folder: folder.to_owned(), most, file, path, sizes: [0, whole as u64] };
         Ok((writer, known_until))
     }
 
@@ -255,9 +238,7 @@ impl HistoryWriter {
     /// # Errors
     /// If it cannot be written, or others cannot be removed.
     pub fn begin(&mut self, start: &[u8], now: u64) -> io::Result<()> {
-        let room = self
-            .most
-            .saturating_sub(self.most / FILES + start.len() as u64);
+        let room = self.most.saturating_sub(self.most / FILES + start.len() as u64);
         let mut total = 0;
         let all = files(&self.folder)?;
         for old in all.iter().rev() {
@@ -272,8 +253,7 @@ impl HistoryWriter {
         self.file = open(&self.path)?;
         self.sizes = [start.len() as u64, 0];
         // The last file must restate the open outages, so an empty one cannot stay.
-        self.write(start)
-            .inspect_err(|_| drop(fs::remove_file(&self.path)))
+        self.write(start).inspect_err(|_| drop(fs::remove_file(&self.path)))
     }
 
     /// Writes these records.

@@ -25,9 +25,7 @@ impl<T: Hash> Interner<T> {
         T: Borrow<Q>,
     {
         let is_same = |&number: &u32| self.get(number).borrow() == value;
-        self.numbers
-            .find(self.hasher.hash_one(value), is_same)
-            .copied()
+        self.numbers.find(self.hasher.hash_one(value), is_same).copied()
     }
 
     /// Returns the number of a value, which is added if it is new.

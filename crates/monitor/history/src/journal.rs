@@ -74,9 +74,7 @@ pub(super) fn encode(content: &impl Serialize) -> io::Result<Vec<u8>> {
 /// Returns the content of one [encoded](encode) entry, unless it is damaged.
 pub(super) fn decode<T: DeserializeOwned>(frame: &mut [u8]) -> Option<T> {
     let mut content = Vec::new();
-    DeflateDecoder::new(unframe(frame)?)
-        .read_to_end(&mut content)
-        .ok()?;
+    DeflateDecoder::new(unframe(frame)?).read_to_end(&mut content).ok()?;
     postcard::from_bytes(&content).ok()
 }
 
@@ -94,12 +92,10 @@ fn visit_frames<T: DeserializeOwned>(file: &Path, take: impl FnMut(Option<T>)) -
     };
     // One zero can precede an entry. More of them are a block that the disk has lost.
     let mut follows_zero = false;
-    let frames = bytes
-        .split_inclusive_mut(|&byte| byte == 0)
-        .filter(|frame| {
-            let is_zero = **frame == [0];
-            std::mem::replace(&mut follows_zero, is_zero) || !is_zero
-        });
+    let frames = bytes.split_inclusive_mut(|&byte| byte == 0).filter(|frame| {
+        let is_zero = **frame == [0];
+        std::mem::replace(&mut follows_zero, is_zero) || !is_zero
+    });
     frames.map(decode).for_each(take);
     Ok(true)
 }
@@ -146,9 +142,7 @@ impl Journal {
                         journal.complete = until.max(journal.complete);
                     }
                     Some(JournalEntry::SetAside { until, name }) if until > since => {
-                        journal
-                            .damage
-                            .push(Damage::known(folder.join(name), CONTENT));
+                        journal.damage.push(Damage::known(folder.join(name), CONTENT));
                     }
                     None if !std::mem::replace(&mut is_damaged, true) => {
                         journal.damage.push(Damage::found(file.clone(), CONTENT));

@@ -129,11 +129,7 @@ pub fn beginning(folder: &Path) -> io::Result<Option<u64>> {
 
 /// Says which part of the history from `since` on (ms since the Unix epoch) covers only one shard; `None` if no part does.
 pub fn describe_shard(live: &Live, since: u64) -> Option<String> {
-    let whole_since = live
-        .extensions
-        .board::<HistoryBoard>()
-        .whole_since
-        .load(Relaxed);
+    let whole_since = live.extensions.board::<HistoryBoard>().whole_since.load(Relaxed);
     (live.shared.get().is_some() && since < whole_since)
         .then(|| compat::only_one_shard_before(whole_since))
 }
@@ -173,9 +169,7 @@ impl HistoryEnd {
             }
         })?;
         if end.last_id == 0 {
-            let newest = find(folder, u64::MAX, 0..u64::MAX, 1, |_| true)?
-                .events
-                .pop();
+            let newest = find(folder, u64::MAX, 0..u64::MAX, 1, |_| true)?.events.pop();
             end.last_id = newest.map_or(0, |event| event.id);
         }
         (end.time, end.skew) = (last.file.known_until()? + last.skew, last.skew);

@@ -18,35 +18,26 @@ pub(super) struct TargetFinder {
 
 impl TargetFinder {
     pub const fn new(fleet: Arc<Fleet>) -> Self {
-        Self {
-            fleet,
-            next: 0,
-            text: String::new(),
-        }
+        Self { fleet, next: 0, text: String::new() }
     }
 
     pub fn find(&mut self, group: &str, name: &str) -> Option<TargetIndex> {
         let index = if self.is_next(group, name) {
             TargetIndex(self.next)
         } else {
-            self.fleet.find(&TargetId {
-                group: group.into(),
-                target: name.into(),
-            })?
+            self.fleet.find(&TargetId { group: group.into(), target: name.into() })?
         };
         self.next = index.0 + 1;
         Some(index)
     }
 
     fn is_next(&mut self, group: &str, name: &str) -> bool {
-        self.fleet
-            .target(TargetIndex(self.next))
-            .is_some_and(|target| {
-                self.text.clear();
-                // Writing to a string cannot fail.
-                let _ = write!(self.text, "{}", target.label());
-                self.text == name && *self.fleet.group_of(target).name == *group
-            })
+        self.fleet.target(TargetIndex(self.next)).is_some_and(|target| {
+            self.text.clear();
+            // Writing to a string cannot fail.
+            let _ = write!(self.text, "{}", target.label());
+            self.text == name && *self.fleet.group_of(target).name == *group
+        })
     }
 }
 
@@ -106,9 +97,7 @@ impl TargetNumbers {
 
     /// Returns the name and the number of each target that is removed or has events.
     pub(super) fn known(&self) -> impl Iterator<Item = (&str, u32)> {
-        self.known
-            .iter()
-            .map(|(&(_, name), &number)| (self.names.get(name).as_str(), number))
+        self.known.iter().map(|(&(_, name), &number)| (self.names.get(name).as_str(), number))
     }
 
     /// Returns the number of a target with an event. More events may follow, so the number is remembered.

@@ -27,16 +27,10 @@ impl HistoryOutline {
     /// If the disk fails.
     pub fn read(folder: &Path) -> io::Result<Self> {
         let copies = copies::list(folder)?.into_iter();
-        let copies: BTreeSet<_> = copies
-            .map(|copy| (copy.time.start, copy.path.clone()))
-            .collect();
+        let copies: BTreeSet<_> = copies.map(|copy| (copy.time.start, copy.path.clone())).collect();
         let own = dated_files(folder)?.into_iter().map(|file| file.time.start);
         let start = own.chain(copies.first().map(|(start, _)| *start)).min();
-        Ok(Self {
-            start,
-            copies_since: copies_since(folder)?,
-            copies,
-        })
+        Ok(Self { start, copies_since: copies_since(folder)?, copies })
     }
 
     /// Returns the earliest time that a copy has replaced since an `earlier` outline.

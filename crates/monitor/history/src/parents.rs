@@ -69,10 +69,7 @@ impl UnexplainedHosts {
         let state = |index| overview.verdict(index).state();
         self.hosts.retain(|id, &mut since| {
             // Its event of recovery may not have been recorded, as when it was `pending` in between.
-            let Some(host) = overview
-                .fleet
-                .find(id)
-                .filter(|&host| state(host) == State::Unknown)
+            let Some(host) = overview.fleet.find(id).filter(|&host| state(host) == State::Unknown)
             else {
                 return false;
             };
@@ -83,13 +80,7 @@ impl UnexplainedHosts {
             let parent = overview.fleet.id_of(parent).target;
             let time = if now < since + BACKDATED { since } else { now };
             let (subject, cause) = (Subject::Target(id.clone()), Cause::Behind(parent));
-            events.push(PastEvent::new(
-                0,
-                time,
-                &subject,
-                [Some(State::Unknown); 2],
-                &cause,
-            ));
+            events.push(PastEvent::new(0, time, &subject, [Some(State::Unknown); 2], &cause));
             false
         });
         events

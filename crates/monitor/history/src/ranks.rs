@@ -38,18 +38,10 @@ pub(super) fn paint<T: Clone + PartialEq>(runs: &mut Runs<T>, time: Range<u64>, 
     let first = runs.partition_point(|(run, _)| run.end < time.start);
     let end = runs.partition_point(|(run, _)| run.start <= time.end);
     let touched = &runs[first..end];
-    let before = touched
-        .first()
-        .map(|(run, old)| (run.start..time.start, old.clone()));
-    let after = touched
-        .last()
-        .map(|(run, old)| (time.end..run.end, old.clone()));
+    let before = touched.first().map(|(run, old)| (run.start..time.start, old.clone()));
+    let after = touched.last().map(|(run, old)| (time.end..run.end, old.clone()));
     let new = [before, value.map(|value| (time, value)), after];
-    let mut new: Runs<T> = new
-        .into_iter()
-        .flatten()
-        .filter(|(run, _)| !run.is_empty())
-        .collect();
+    let mut new: Runs<T> = new.into_iter().flatten().filter(|(run, _)| !run.is_empty()).collect();
     new.dedup_by(|(next, value), (run, same)| {
         let continues = run.end == next.start && value == same;
         if continues {
@@ -99,11 +91,7 @@ impl Ranker {
 
     /// Notes that the monitor is recording at `now`, and hears the `monitors` with these bits.
     pub fn sample(&mut self, now: u64, monitors: u64) {
-        if self
-            .recent
-            .back()
-            .is_none_or(|&(last, _)| last.abs_diff(now) > MAX_TICK)
-        {
+        if self.recent.back().is_none_or(|&(last, _)| last.abs_diff(now) > MAX_TICK) {
             (self.recent, self.settled, self.changed) = ([(now, 0)].into(), now, now);
         }
         match self.recent.back_mut() {
@@ -119,10 +107,7 @@ impl Ranker {
         }
         self.settled = slot.end;
         self.recent.retain(|&(last, _)| last + TRAIL >= slot.start);
-        let ranks = self
-            .recent
-            .iter()
-            .map(|&(_, monitors)| self.rank(monitors, now));
+        let ranks = self.recent.iter().map(|&(_, monitors)| self.rank(monitors, now));
         let lowest = ranks.min();
         paint(&mut self.ranked, slot, lowest);
     }
@@ -133,11 +118,7 @@ impl Ranker {
         Rank {
             heard: heard as u64,
             monitors,
-            preference: if breaks_ties {
-                (self.cluster_size - self.own) as u64
-            } else {
-                0
-            },
+            preference: if breaks_ties { (self.cluster_size - self.own) as u64 } else { 0 },
         }
     }
 
@@ -209,27 +190,15 @@ mod tests {
     fn rank_is_low_around_an_isolation_and_absent_in_a_pause() {
         let mut ranker = Ranker::new(0, 3);
         for second in (0..100).chain(130..170) {
-            let monitors = if (43..60).contains(&second) {
-                0b001
-            } else {
-                0b111
-            };
+            let monitors = if (43..60).contains(&second) { 0b001 } else { 0b111 };
             ranker.sample(second * 1_000, monitors);
         }
         let runs = ranker.take().into_iter();
-        let runs: Vec<_> = runs
-            .map(|(time, rank)| (time.start / 1_000..time.end / 1_000, rank.heard))
-            .collect();
+        let runs: Vec<_> =
+            runs.map(|(time, rank)| (time.start / 1_000..time.end / 1_000, rank.heard)).collect();
         assert_eq!(
             runs,
-            [
-                (0..15, 0),
-                (15..35, 3),
-                (35..70, 1),
-                (70..90, 3),
-                (130..145, 0),
-                (145..160, 3)
-            ]
+            [(0..15, 0), (15..35, 3), (35..70, 1), (70..90, 3), (130..145, 0), (145..160, 3)]
         );
     }
 }

@@ -85,11 +85,7 @@ impl Serialize for PastEvent {
             return Self::serialize(self, to);
         }
         let explanation = self.explanation();
-        Explained {
-            event: self,
-            explanation,
-        }
-        .serialize(to)
+        Explained { event: self, explanation }.serialize(to)
     }
 }
 
@@ -198,16 +194,10 @@ impl PastEvent {
 
     /// Returns the target or service that changed.
     pub fn subject(&self) -> Subject {
-        let target = TargetId {
-            group: (*self.group).into(),
-            target: (*self.target).into(),
-        };
+        let target = TargetId { group: (*self.group).into(), target: (*self.target).into() };
         match &self.service {
             None => Subject::Target(target),
-            Some(service) => Subject::Service(ServiceId {
-                target,
-                service: (**service).into(),
-            }),
+            Some(service) => Subject::Service(ServiceId { target, service: (**service).into() }),
         }
     }
 
@@ -268,9 +258,7 @@ pub(super) fn frame(record: &[u8]) -> io::Result<Vec<u8>> {
     let mut framed = vec![0; record.len() + record.len() / 254 + 20];
     let checksum = crc32fast::hash(record);
     let written = postcard::to_slice_cobs(&RecordFrame { checksum, record }, &mut framed);
-    let length = written
-        .map_err(|error| io::Error::other(error.to_string()))?
-        .len();
+    let length = written.map_err(|error| io::Error::other(error.to_string()))?.len();
     framed.truncate(length);
     Ok(framed)
 }
@@ -293,14 +281,9 @@ pub fn decode(bytes: &mut [u8]) -> (Vec<Record>, usize) {
 
 /// Calls `take` for each record in `bytes`, with `None` for a damaged one.
 pub(super) fn visit(bytes: &mut [u8], mut take: impl FnMut(Option<Record>)) {
-    let frames = bytes
-        .split_inclusive_mut(|&byte| byte == 0)
-        .filter(|frame| frame.ends_with(&[0]));
+    let frames = bytes.split_inclusive_mut(|&byte| byte == 0).filter(|frame| frame.ends_with(&[0]));
     for frame in frames {
-        match unframe(frame)
-            .filter(|record| !record.is_empty())
-            .map(postcard::take_from_bytes)
-        {
+        match unframe(frame).filter(|record| !record.is_empty()).map(postcard::take_from_bytes) {
             Some(Ok((mut record, rest))) => {
                 if let Record::Event(event) = &mut record {
                     event.facts = facts::read(rest, &event.cause);
@@ -363,10 +346,7 @@ mod tests {
     #[test]
     fn record_takes_about_sixty_bytes() {
         let size = event(1_767_225_600_000_000).encode().unwrap().len();
-        assert!(
-            size < 70,
-            "{size}: docs/reference/storage.md tells how many fit"
-        );
+        assert!(size < 70, "{size}: docs/reference/storage.md tells how many fit");
     }
 
     #[test]

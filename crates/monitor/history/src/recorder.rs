@@ -80,12 +80,8 @@ impl History {
         metrics: &MonitorMetrics,
         folder: HistoryFolder,
     ) -> io::Result<Self> {
-        live.incidents
-            .max_archive_bytes
-            .get_or_init(|| folder.most / 2);
-        let runtime = runtime::Builder::new_current_thread()
-            .enable_time()
-            .build()?;
+        live.incidents.max_archive_bytes.get_or_init(|| folder.most / 2);
+        let runtime = runtime::Builder::new_current_thread().enable_time().build()?;
         let (open, closed) = watch::channel(());
         let (end, ended) = mpsc::channel();
         let topic = live.extensions.board::<HistoryTopic>();
@@ -121,11 +117,7 @@ impl History {
             drop(end);
         });
         supervisor::spawn("history", Duty::Auxiliary, record)?;
-        Ok(Self {
-            detector,
-            open,
-            ended,
-        })
+        Ok(Self { detector, open, ended })
     }
 
     /// Writes the remaining events, and waits up to a second for the disk.
@@ -202,23 +194,16 @@ impl Recorder {
         let (folder, clock) = (self.folder.clone(), &self.board.clock);
         let (mut writer, known_until) =
             HistoryWriter::open(&folder.path, folder.most, clock.read().steady())?;
-        let skew = dated_files(&folder.path)?
-            .last()
-            .map_or(0, |last| last.skew);
+        let skew = dated_files(&folder.path)?.last().map_or(0, |last| last.skew);
         self.setting = clock.continue_from(known_until + skew, skew);
         let mut backlog = Backlog::open(&self.live, folder.most);
         let now = self.setting.now();
-        let lost = (known_until + skew)
-            .saturating_sub(self.setting.skew)
-            .min(now);
+        let lost = (known_until + skew).saturating_sub(self.setting.skew).min(now);
         let at = now.max(lost + 1);
         if self.setting.skew == skew {
             writer.write(&self.begin(at, lost, Some(lost))?)?;
         } else {
-            writer.begin(
-                &self.begin(at, known_until, Some(lost))?,
-                at + self.setting.skew,
-            )?;
+            writer.begin(&self.begin(at, known_until, Some(lost))?, at + self.setting.skew)?;
         }
         self.are_new_recorded = true;
         self.board.has_begun.store(true, Relaxed);
@@ -259,10 +244,7 @@ impl Recorder {
 
     /// Switches to the new setting after a step of the wall clock, without losing an event.
     fn follow_step(&mut self, new: ClockSetting, writer: &mut HistoryWriter) -> io::Result<()> {
-        let (old, moment) = (
-            std::mem::replace(&mut self.setting, new),
-            clock::monotonic(),
-        );
+        let (old, moment) = (std::mem::replace(&mut self.setting, new), clock::monotonic());
         let (before, at) = (old.wall(moment), new.wall(moment));
         if new.skew == old.skew {
             return writer.write(&self.begin(at, before, None)?);
@@ -386,10 +368,7 @@ impl Recorder {
             .rev()
             .filter(|state| !(is_sharded_start && state.event(&fleet).is_some_and(is_restated)));
         let in_gap = in_gap.filter(|event| lost.is_some_and(|lost| event.time >= lost));
-        (0..=newest)
-            .rev()
-            .zip(in_gap)
-            .for_each(|(id, event)| event.id = id);
+        (0..=newest).rev().zip(in_gap).for_each(|(id, event)| event.id = id);
         let new_targets: Vec<_> = self.new_targets(at).collect();
         let states = states.iter().filter_map(|state| state.event(&fleet));
         for event in new_targets.into_iter().chain(states) {

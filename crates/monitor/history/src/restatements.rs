@@ -29,11 +29,7 @@ enum Content {
 
 impl From<PastEvent> for Restatement {
     fn from(event: PastEvent) -> Self {
-        Self {
-            id: event.id,
-            time: event.time,
-            content: Content::Event(event.into()),
-        }
+        Self { id: event.id, time: event.time, content: Content::Event(event.into()) }
     }
 }
 
@@ -61,10 +57,7 @@ impl Restatement {
     pub fn event(&self, fleet: &Fleet) -> Option<PastEvent> {
         let (id, time) = (self.id, self.time);
         match &self.content {
-            Content::Event(event) => Some(PastEvent {
-                id,
-                ..PastEvent::clone(event)
-            }),
+            Content::Event(event) => Some(PastEvent { id, ..PastEvent::clone(event) }),
             Content::Verdict(target, service, state, cause) => {
                 let target = fleet.id_of(fleet.target(*target)?);
                 let subject = match *service {

@@ -55,26 +55,16 @@ pub(super) struct Listing {
 impl Listing {
     /// Returns the listing of members and the listing of maintenance.
     pub fn of(fleet: &Arc<Fleet>, maintenance: &Arc<TargetsInMaintenance>) -> [Self; 2] {
-        [None, Some(maintenance.clone())].map(|maintenance| Self {
-            fleet: fleet.clone(),
-            maintenance,
-        })
+        [None, Some(maintenance.clone())]
+            .map(|maintenance| Self { fleet: fleet.clone(), maintenance })
     }
 
     const fn kind(&self) -> SpanKind {
-        if self.maintenance.is_some() {
-            SpanKind::Maintenance
-        } else {
-            SpanKind::Members
-        }
+        if self.maintenance.is_some() { SpanKind::Maintenance } else { SpanKind::Members }
     }
 
     fn file(&self, folder: &Path) -> PathBuf {
-        folder.join(if self.maintenance.is_some() {
-            "maintenance.1"
-        } else {
-            "members.1"
-        })
+        folder.join(if self.maintenance.is_some() { "maintenance.1" } else { "members.1" })
     }
 
     fn is_same(&self, other: &Self) -> bool {
@@ -90,20 +80,15 @@ impl Listing {
     fn class(&self, index: TargetIndex) -> Option<(u32, u32)> {
         let target = self.fleet.target(index)?;
         let group = self.fleet.class_of(target).group;
-        self.maintenance
-            .as_ref()
-            .map_or(Some((group, target.labels)), |all| {
-                Some((group, all.get(&index)?.is_until_up().into()))
-            })
+        self.maintenance.as_ref().map_or(Some((group, target.labels)), |all| {
+            Some((group, all.get(&index)?.is_until_up().into()))
+        })
     }
 
     fn labels(&self, index: TargetIndex) -> BTreeMap<String, String> {
         if let Some(all) = &self.maintenance {
             let known_dead = all.get(&index).filter(|window| window.is_until_up());
-            return known_dead
-                .map(|_| (UNTIL_UP.to_owned(), String::new()))
-                .into_iter()
-                .collect();
+            return known_dead.map(|_| (UNTIL_UP.to_owned(), String::new())).into_iter().collect();
         }
         self.fleet
             .target(index)
@@ -113,14 +98,9 @@ impl Listing {
 
     /// Ends the open spans that no longer hold at `now`, and opens the missing ones.
     pub fn update(&self, open: Option<OpenSpans>, now: u64) -> Update {
-        let since = if open.is_none() && self.maintenance.is_none() {
-            0
-        } else {
-            now
-        };
-        let (begun, snapshot) = open
-            .as_ref()
-            .map_or((now, None), |open| (open.begun, open.snapshot));
+        let since = if open.is_none() && self.maintenance.is_none() { 0 } else { now };
+        let (begun, snapshot) =
+            open.as_ref().map_or((now, None), |open| (open.begun, open.snapshot));
         let (mut times, mut ended) = (vec![None; self.fleet.targets.len()], Vec::new());
         let mut finder = TargetFinder::new(self.fleet.clone());
         for span in open.into_iter().flat_map(|open| open.spans) {
@@ -138,19 +118,13 @@ impl Listing {
                 }
             }
             if !left.is_empty() {
-                ended.push(Span {
-                    until: now,
-                    targets: left,
-                    ..span
-                });
+                ended.push(Span { until: now, targets: left, ..span });
             }
         }
         let targets = self.targets();
         let is_current =
             ended.is_empty() && targets.iter().all(|index| times[index.get()].is_some());
-        let times = targets
-            .iter()
-            .map(|index| (index.0, times[index.get()].unwrap_or(since)));
+        let times = targets.iter().map(|index| (index.0, times[index.get()].unwrap_or(since)));
         let mut membership = Membership::new(&self.fleet, begun, times);
         membership.snapshot = snapshot.filter(|_| is_current);
         Update { ended, membership }
@@ -187,10 +161,7 @@ impl Listing {
         lengths.into_iter().map(move |length| {
             let first = targets.as_slice()[0];
             let (mut group, mut names) = ("", String::new());
-            for target in (&mut targets)
-                .take(length)
-                .filter_map(|index| self.fleet.target(index))
-            {
+            for target in (&mut targets).take(length).filter_map(|index| self.fleet.target(index)) {
                 group = &self.fleet.group_of(target).name;
                 // Writing to a string cannot fail.
                 let _ = writeln!(names, "{}", target.label());
@@ -256,9 +227,7 @@ impl Listing {
 
     /// Returns the number of a member in another listing, if it has the same labels there.
     fn continued_in(&self, other: &Self, index: TargetIndex) -> Option<TargetIndex> {
-        let found = other
-            .fleet
-            .find(&self.fleet.id_of(self.fleet.target(index)?));
+        let found = other.fleet.find(&self.fleet.id_of(self.fleet.target(index)?));
         found.filter(|&found| other.labels(found) == self.labels(index))
     }
 
@@ -275,17 +244,10 @@ impl Listing {
                 file.display(),
                 aside.display()
             );
-            let name = aside
-                .file_name()
-                .unwrap_or_default()
-                .to_string_lossy()
-                .into_owned();
+            let name = aside.file_name().unwrap_or_default().to_string_lossy().into_owned();
             append(folder, &JournalEntry::SetAside { until: now, name }, most)?;
         }
-        let Update {
-            ended,
-            mut membership,
-        } = self.update(open, now);
+        let Update { ended, mut membership } = self.update(open, now);
         // After a crash in between, a span ends twice. Readers count each moment once.
         if !ended.is_empty() {
             append(folder, &JournalEntry::Ended(ended), most)?;

@@ -44,10 +44,7 @@ pub fn find(
     }
     let mut events = merge(own.events, copied);
     events.truncate(most);
-    Ok(FoundEvents {
-        events,
-        file: Some(newest_file),
-    })
+    Ok(FoundEvents { events, file: Some(newest_file) })
 }
 
 /// Merges two lists of events that are each newest first, and keeps the order within each list.
@@ -112,18 +109,9 @@ fn find_copied(
     let mut found = Vec::new();
     for (steady, file) in copies.iter().rev() {
         if found.len() < most && !overlap(&file.time, time).is_empty() {
-            let events = file
-                .read(steady)?
-                .into_iter()
-                .flat_map(|excerpt| excerpt.events);
-            let listed = events
-                .rev()
-                .filter(|event| event.id != 0 && time.contains(&event.time));
-            found.extend(
-                listed
-                    .filter(|event| is_wanted(event))
-                    .take(most - found.len()),
-            );
+            let events = file.read(steady)?.into_iter().flat_map(|excerpt| excerpt.events);
+            let listed = events.rev().filter(|event| event.id != 0 && time.contains(&event.time));
+            found.extend(listed.filter(|event| is_wanted(event)).take(most - found.len()));
         }
     }
     Ok(found)

@@ -220,27 +220,12 @@ fn copy_includes_a_later_explanation_unless_a_gap_precedes_it() {
     use heartprobe_verdicts::cause::Cause;
 
     let event = |id, time, name: &str, change: [State; 2], cause: Cause| {
-        let subject = Subject::Target(TargetId {
-            group: "web".into(),
-            target: name.into(),
-        });
+        let subject = Subject::Target(TargetId { group: "web".into(), target: name.into() });
         PastEvent::new(id, time, &subject, change.map(Some), &cause)
     };
-    let unknown = event(
-        1,
-        40,
-        "host",
-        [State::Up, State::Unknown],
-        Cause::TooFewJudge(1, 2),
-    );
+    let unknown = event(1, 40, "host", [State::Up, State::Unknown], Cause::TooFewJudge(1, 2));
     let death = event(2, 55, "switch", [State::Up, State::Dead], Cause::Missed(3));
-    let explanation = event(
-        0,
-        40,
-        "host",
-        [State::Unknown; 2],
-        Cause::Behind("switch".into()),
-    );
+    let explanation = event(0, 40, "host", [State::Unknown; 2], Cause::Behind("switch".into()));
     let cut = |time, has_gap| {
         let mut cutter = Cutter::new(time, usize::MAX);
         cutter.push(unknown.clone());

@@ -28,18 +28,11 @@ const MOST: u64 = 256 << 10;
 
 /// Returns a monitor that probes these targets.
 fn live(names: &[&str]) -> Arc<Live> {
-    let target = |name: &&str| {
-        Some(Target {
-            name: Name::Given((**name).into()),
-            ..Target::default()
-        })
-    };
+    let target =
+        |name: &&str| Some(Target { name: Name::Given((**name).into()), ..Target::default() });
     let table = Table::in_memory(names.len() as u32).unwrap();
     let live = Live::new(Arc::new(table), names.len(), 1);
-    live.fleet.store(Arc::new(Fleet::of_group(
-        "web",
-        names.iter().map(target).collect(),
-    )));
+    live.fleet.store(Arc::new(Fleet::of_group("web", names.iter().map(target).collect())));
     live.observed.probers.set_settled(0, 1);
     for target in 0..names.len() as u32 {
         publish(&live, target, [None, Some(State::Pending)]);
@@ -76,10 +69,7 @@ fn publish(live: &Live, target: u32, [from, to]: [Option<State>; 2]) {
 }
 
 fn record(live: &Arc<Live>, folder: &Path) -> History {
-    let folder = HistoryFolder {
-        path: folder.to_owned(),
-        most: MOST,
-    };
+    let folder = HistoryFolder { path: folder.to_owned(), most: MOST };
     History::start(live.clone(), &MonitorMetrics::new(), folder).unwrap()
 }
 
@@ -93,9 +83,7 @@ fn until(folder: &Path, count: usize) -> Vec<(String, Option<State>)> {
             let ids = found.iter().map(|event| event.id);
             assert!(ids.is_sorted_by(|newer, older| newer > older), "{found:?}");
             let found = found.iter();
-            return found
-                .map(|event| (event.target.to_string(), event.to))
-                .collect();
+            return found.map(|event| (event.target.to_string(), event.to)).collect();
         }
         assert!(start.elapsed() < Duration::from_secs(20), "{found:?}");
         thread::sleep(Duration::from_millis(5));
@@ -166,15 +154,9 @@ fn events_survive_a_crash_during_a_write() {
 fn files_of_another_format_are_set_aside() {
     let folder = tempfile::tempdir().unwrap();
     let file = |name: &str| folder.path().join(name);
-    let start = Record::Start {
-        at: 2,
-        known_until: 0,
-    };
+    let start = Record::Start { at: 2, known_until: 0 };
     let damaged = [&b"damage\0"[..], &start.encode().unwrap()].concat();
-    let others = [
-        ("1", &b"HP2\0\0\x07events"[..]),
-        ("3", b"{\"version\": 2}\n"),
-    ];
+    let others = [("1", &b"HP2\0\0\x07events"[..]), ("3", b"{\"version\": 2}\n")];
     for (name, bytes) in others.into_iter().chain([("2", &damaged[..])]) {
         fs::write(file(&format!("{name}.events")), bytes).unwrap();
     }
@@ -202,10 +184,7 @@ fn outage_ends_that_was_over_before_the_history_went_on() {
     assert_eq!(until(path, 3)[0], ("a".into(), Some(State::Up)));
     history.close();
     let unwell: Vec<_> = HistoryEnd::read(path).unwrap().unwell.into_iter().collect();
-    let b = Subject::Target(TargetId {
-        group: "web".into(),
-        target: "b".into(),
-    });
+    let b = Subject::Target(TargetId { group: "web".into(), target: "b".into() });
     assert_eq!(unwell, [(b, State::Dead)]);
 }
 
@@ -214,10 +193,8 @@ fn removed_history_is_noticed_and_a_new_one_starts() {
     let folder = tempfile::tempdir().unwrap();
     let [path, elsewhere] = ["events", "moved"].map(|name| folder.path().join(name));
     let open = || HistoryWriter::open(&path, MOST, now()).unwrap().0;
-    let changes: [fn(&Path, &Path) -> io::Result<()>; 2] = [
-        |path, _| fs::remove_dir_all(path),
-        |path, to| fs::rename(path, to),
-    ];
+    let changes: [fn(&Path, &Path) -> io::Result<()>; 2] =
+        [|path, _| fs::remove_dir_all(path), |path, to| fs::rename(path, to)];
     for vanish in changes {
         let mut writer = open();
         writer.write(b"a record").unwrap();
@@ -228,10 +205,7 @@ fn removed_history_is_noticed_and_a_new_one_starts() {
         assert_eq!(report.unwrap_err().to_string(), "there is none");
         let next = open();
         next.mark_complete(now()).unwrap();
-        assert!(
-            writer.mark_complete(now()).is_err(),
-            "it has a file of its own"
-        );
+        assert!(writer.mark_complete(now()).is_err(), "it has a file of its own");
     }
 }
 
@@ -262,24 +236,12 @@ fn ongoing_outages_are_known_after_old_files_are_deleted() {
     let read = || availability(&live, path, window.clone());
     let known = read().unwrap();
     let [a, b, c] = ["a", "b", "c"].map(|name| known[name]);
-    assert!(
-        a.up == 0 && a.down.abs_diff(length) <= 100 && a.outages == 1,
-        "{a:?}"
-    );
+    assert!(a.up == 0 && a.down.abs_diff(length) <= 100 && a.outages == 1, "{a:?}");
     assert!(b.down == 0 && b.up > 0, "{b:?}");
-    assert!(
-        c.unknown.abs_diff(length) <= 100,
-        "nobody has ever heard of it: {c:?}"
-    );
-    live.extensions
-        .board::<crate::HistoryBoard>()
-        .has_begun
-        .store(false, Relaxed);
+    assert!(c.unknown.abs_diff(length) <= 100, "nobody has ever heard of it: {c:?}");
+    live.extensions.board::<crate::HistoryBoard>().has_begun.store(false, Relaxed);
     let c = read().unwrap()["c"];
-    assert!(
-        c.unknown == 0 && c.up > 0,
-        "who is pending after a restart was well before: {c:?}"
-    );
+    assert!(c.unknown == 0 && c.up > 0, "who is pending after a restart was well before: {c:?}");
 }
 
 #[test]
@@ -293,36 +255,23 @@ fn target_counts_since_it_is_configured_and_only_while_the_monitor_runs() {
     history.close();
     // It ran for an hour, until a minute ago.
     let (now, minute) = (now(), 60_000);
-    let start = Record::Start {
-        at: now - 61 * minute,
-        known_until: 0,
-    };
+    let start = Record::Start { at: now - 61 * minute, known_until: 0 };
     let dead = PastEvent {
         id: 1,
         time: now - 31 * minute,
         from: Some(State::Up),
-        ..find(path, u64::MAX, 0..u64::MAX, 1, |_| true)
-            .unwrap()
-            .events
-            .remove(0)
+        ..find(path, u64::MAX, 0..u64::MAX, 1, |_| true).unwrap().events.remove(0)
     };
     let records = [start, Record::Event(dead)].map(|record| record.encode().unwrap());
     fs::remove_file(files(path).unwrap()[0].to_string()).unwrap();
     let file = path.join(format!("{}.events", now - 61 * minute));
     fs::write(&file, records.concat()).unwrap();
     let stopped = SystemTime::now() - Duration::from_mins(1);
-    File::options()
-        .append(true)
-        .open(file)
-        .unwrap()
-        .set_modified(stopped)
-        .unwrap();
+    File::options().append(true).open(file).unwrap().set_modified(stopped).unwrap();
 
     let next = live(&["well", "dead", "new", "new and dead"]);
-    let new = ["new", "new and dead"].map(|name| TargetId {
-        group: "web".into(),
-        target: name.into(),
-    });
+    let new =
+        ["new", "new and dead"].map(|name| TargetId { group: "web".into(), target: name.into() });
     next.last_run.new_targets.set(new.into()).unwrap();
     for target in [0, 2] {
         change(&next, target, State::Up);
@@ -342,10 +291,7 @@ fn target_counts_since_it_is_configured_and_only_while_the_monitor_runs() {
         let of = known.get(target).copied().unwrap_or_default();
         [of.up, of.down, of.unknown].map(|time| (time as f64 / minute as f64).round())
     });
-    assert_eq!(
-        minutes,
-        [[60.0, 0.0, 0.0], [30.0, 30.0, 0.0], [0.0; 3], [0.0; 3]]
-    );
+    assert_eq!(minutes, [[60.0, 0.0, 0.0], [30.0, 30.0, 0.0], [0.0; 3], [0.0; 3]]);
 }
 
 #[test]

@@ -36,10 +36,7 @@ pub struct KnownFailure {
 
 impl From<CheckFailure> for KnownFailure {
     fn from(reason: CheckFailure) -> Self {
-        Self {
-            reason: reason.into(),
-            restart_timeout: None,
-        }
+        Self { reason: reason.into(), restart_timeout: None }
     }
 }
 
@@ -99,10 +96,7 @@ impl CheckFailures {
         known.feeds += 1;
         let (number, keys) = (known.feeds, known.observed.keys().copied().collect());
         known.unread.insert(number, (keys, Vec::new()));
-        NoteFeed {
-            board: self,
-            number,
-        }
+        NoteFeed { board: self, number }
     }
 
     /// Returns whether no failure is known.
@@ -184,11 +178,8 @@ impl CheckFailures {
         let known = self.lock();
         let all = [&known.observed].into_iter().chain(known.of_peers.values());
         let mut failures = all.filter_map(|failures| failures.get(&key));
-        let failure = failures.find(|failure| {
-            failure
-                .restart_timeout
-                .is_some_and(|timeout| timeout <= age)
-        })?;
+        let failure = failures
+            .find(|failure| failure.restart_timeout.is_some_and(|timeout| timeout <= age))?;
         Some(named(service, &failure.reason))
     }
 
@@ -239,8 +230,5 @@ fn put(failures: &mut FailuresByKey, key: u64, failure: Option<KnownFailure>) {
 }
 
 fn named(service: &Service, failure: &CheckFailure) -> FailedCheck {
-    FailedCheck {
-        service: (*service.name).into(),
-        failure: failure.clone(),
-    }
+    FailedCheck { service: (*service.name).into(), failure: failure.clone() }
 }

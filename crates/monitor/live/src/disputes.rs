@@ -29,11 +29,7 @@ impl Disputes {
         if let Some(missed_by) = missed_by {
             let (since, is_reported) =
                 before.map_or((now, false), |before| (before.since, before.is_reported));
-            let dispute = Dispute {
-                since,
-                missed_by,
-                is_reported,
-            };
+            let dispute = Dispute { since, missed_by, is_reported };
             disputes.insert(target, dispute);
         }
     }
@@ -46,18 +42,14 @@ impl Disputes {
     /// Returns the start of each dispute. It is a copy, so that the publisher never waits for a reader.
     pub fn all(&self) -> HashMap<TargetIndex, Moment> {
         let disputes = self.lock();
-        let since = disputes
-            .iter()
-            .map(|(&target, dispute)| (target, dispute.since));
+        let since = disputes.iter().map(|(&target, dispute)| (target, dispute.since));
         since.collect()
     }
 
     /// Returns the disputed targets for which `lasts(target, start)` holds. Each dispute is returned only once.
     pub fn report(&self, lasts: impl Fn(TargetIndex, Moment) -> bool) -> Vec<TargetIndex> {
         let mut disputes = self.lock();
-        let new = disputes
-            .iter_mut()
-            .filter(|(_, dispute)| !dispute.is_reported);
+        let new = disputes.iter_mut().filter(|(_, dispute)| !dispute.is_reported);
         let lasting = new.filter(|(target, dispute)| lasts(**target, dispute.since));
         let reported = lasting.map(|(&target, dispute)| {
             dispute.is_reported = true;

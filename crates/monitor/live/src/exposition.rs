@@ -67,13 +67,7 @@ impl Exporter {
     /// # Errors
     /// Errors of `out`.
     pub fn write(&self, out: &mut dyn Write, part: ScrapePart) -> io::Result<()> {
-        write(
-            out,
-            part,
-            &self.live.overview(),
-            &self.received(),
-            &self.metrics,
-        )
+        write(out, part, &self.live.overview(), &self.received(), &self.metrics)
     }
 
     /// Returns the sums of all sources, and adds their new acks to the metrics.
@@ -243,11 +237,7 @@ fn by_state(
 
 fn rtt(text: &mut Text<'_>, fleet: &Fleet, received: &Received) -> io::Result<()> {
     let name = "heartprobe_rtt_seconds";
-    text.family(
-        name,
-        "histogram",
-        "Round-trip times of the pongs that count.",
-    );
+    text.family(name, "histogram", "Round-trip times of the pongs that count.");
     let bounds = bounds(&RTT_BOUNDS_NS);
     let none = Histogram::default();
     for (number, group) in shown(fleet) {
@@ -269,9 +259,7 @@ fn rtt(text: &mut Text<'_>, fleet: &Fleet, received: &Received) -> io::Result<()
 /// Returns the values of the label `le` for these bounds (ns), and for all above.
 fn bounds(nanos: &[u32]) -> Vec<String> {
     // Exact: both are integers, and Rust prints the shortest number that reads back as the quotient.
-    let bounds = nanos
-        .iter()
-        .map(|&bound| (f64::from(bound) / 1e9).to_string());
+    let bounds = nanos.iter().map(|&bound| (f64::from(bound) / 1e9).to_string());
     bounds.chain(["+Inf".to_owned()]).collect()
 }
 
@@ -304,11 +292,8 @@ fn mass_failures(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<()>
     );
     for failure in snapshot.mass_failures().iter() {
         for (group, silent) in &failure.silent {
-            let labels = [
-                ("scope", failure.scope.name()),
-                ("name", &failure.name),
-                ("group", group),
-            ];
+            let labels =
+                [("scope", failure.scope.name()), ("name", &failure.name), ("group", group)];
             text.sample(name, labels, u64::from(*silent))?;
         }
     }
@@ -317,11 +302,7 @@ fn mass_failures(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<()>
 
 fn state_changes(text: &mut Text<'_>, metrics: &MonitorMetrics) -> io::Result<()> {
     let name = "heartprobe_state_changes_total";
-    text.family(
-        name,
-        "counter",
-        "Changes of state, by group and the new state.",
-    );
+    text.family(name, "counter", "Changes of state, by group and the new state.");
     for group in metrics.group_counters().iter().filter(|group| !group.gone) {
         for state in State::ALL {
             let labels = [("group", &*group.name), ("state", state.name())];
@@ -333,11 +314,7 @@ fn state_changes(text: &mut Text<'_>, metrics: &MonitorMetrics) -> io::Result<()
 
 fn group_pings_missed(text: &mut Text<'_>, metrics: &MonitorMetrics) -> io::Result<()> {
     let name = "heartprobe_group_pings_missed_total";
-    text.family(
-        name,
-        "counter",
-        "Pings missed by targets that were not dead, by group.",
-    );
+    text.family(name, "counter", "Pings missed by targets that were not dead, by group.");
     for group in metrics.group_counters().iter().filter(|group| !group.gone) {
         text.sample(name, [("group", &*group.name)], group.missed())?;
     }
@@ -346,11 +323,7 @@ fn group_pings_missed(text: &mut Text<'_>, metrics: &MonitorMetrics) -> io::Resu
 
 fn busy(text: &mut Text<'_>, probers: &ProberHealth) -> io::Result<()> {
     let name = "heartprobe_prober_busy_ratio";
-    text.family(
-        name,
-        "gauge",
-        "Share of its time that a prober's thread works, of 1.",
-    );
+    text.family(name, "gauge", "Share of its time that a prober's thread works, of 1.");
     for (prober, busy) in probers.busy().enumerate() {
         text.series(name, [("prober", &*prober.to_string())]);
         text.value(&SampleValue::Ratio(busy));
@@ -361,11 +334,7 @@ fn busy(text: &mut Text<'_>, probers: &ProberHealth) -> io::Result<()> {
 
 fn engines(text: &mut Text<'_>, metrics: &MonitorMetrics) -> io::Result<()> {
     let name = "heartprobe_engine_info";
-    text.family(
-        name,
-        "gauge",
-        "1; how an interface sends pings and receives pongs, and why.",
-    );
+    text.family(name, "gauge", "1; how an interface sends pings and receives pongs, and why.");
     for engine in metrics.engines().iter() {
         let labels = [
             ("interface", &*engine.interface),

@@ -146,9 +146,7 @@ impl Extensions {
     /// Returns the monitor's only value of this type, which the first call creates. It takes a lock, so keep the result in loops.
     pub fn board<T: Any + Default + Send + Sync>(&self) -> Arc<T> {
         let mut boards = self.boards.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = boards
-            .iter()
-            .find_map(|board| board.clone().downcast().ok());
+        let known = boards.iter().find_map(|board| board.clone().downcast().ok());
         known.unwrap_or_else(|| {
             let board = Arc::<T>::default();
             boards.push(board.clone());

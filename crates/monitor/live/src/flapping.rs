@@ -23,11 +23,7 @@ pub struct Flapping<K> {
 
 impl<K> Default for Flapping<K> {
     fn default() -> Self {
-        Self {
-            all: Mutex::default(),
-            changes: AtomicU64::new(0),
-            last_dead: Mutex::default(),
-        }
+        Self { all: Mutex::default(), changes: AtomicU64::new(0), last_dead: Mutex::default() }
     }
 }
 
@@ -56,8 +52,7 @@ impl<K: Copy + Eq + Hash> Flapping<K> {
     }
 
     fn count_change(&self, has_changed: bool) {
-        self.changes
-            .fetch_add(has_changed.into(), Ordering::Release);
+        self.changes.fetch_add(has_changed.into(), Ordering::Release);
     }
 
     /// Returns the outages of a target or service that is flapping.

@@ -24,10 +24,7 @@ pub struct ClusterIdentity(watch::Sender<Identity>);
 impl Default for ClusterIdentity {
     /// Creates a provisional identity, which yields to any other whatever the clock says.
     fn default() -> Self {
-        Self(watch::Sender::new(Identity {
-            created: u64::MAX,
-            id: RandomState::new().hash_one(0),
-        }))
+        Self(watch::Sender::new(Identity { created: u64::MAX, id: RandomState::new().hash_one(0) }))
     }
 }
 

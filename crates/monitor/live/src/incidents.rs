@@ -96,10 +96,7 @@ impl Incidents {
 
     /// Returns an open or recent incident.
     pub fn find(&self, id: &str) -> Option<&Arc<Incident>> {
-        self.open
-            .iter()
-            .chain(self.ended())
-            .find(|incident| incident.headline.id == id)
+        self.open.iter().chain(self.ended()).find(|incident| incident.headline.id == id)
     }
 
     /// Returns whether an ended incident is missing from the list of ended ones. If the list is full, older incidents do not
@@ -108,9 +105,7 @@ impl Incidents {
         let oldest = self.ended.first().filter(|_| self.ended.len() >= RECENT);
         let horizon = oldest.and_then(|(oldest, _)| oldest.headline.ended);
         incident.headline.ended > horizon
-            && !self
-                .ended()
-                .any(|known| known.headline.id == incident.headline.id)
+            && !self.ended().any(|known| known.headline.id == incident.headline.id)
     }
 }
 
@@ -149,14 +144,10 @@ impl IncidentBoard {
             let current = Arc::make_mut(current);
             let is_news = !ended.is_empty() || open.len() != current.open.len();
             current.open = open;
-            current
-                .ended
-                .extend(ended.into_iter().map(|incident| (incident, scrapes)));
+            current.ended.extend(ended.into_iter().map(|incident| (incident, scrapes)));
             // Missed incidents arrive late.
             sort_by_rank(&mut current.ended, |(incident, _)| end_time(incident));
-            current
-                .ended
-                .drain(..current.ended.len().saturating_sub(RECENT));
+            current.ended.drain(..current.ended.len().saturating_sub(RECENT));
             is_news
         });
     }
@@ -169,12 +160,7 @@ impl IncidentBoard {
             let age = time_since_end(incident);
             age < ZERO_TIME || age < RULE_RANGE && scrapes < before + ZERO_SCRAPES
         });
-        current
-            .open
-            .iter()
-            .chain(ended.map(|(incident, _)| incident))
-            .cloned()
-            .collect()
+        current.open.iter().chain(ended.map(|(incident, _)| incident)).cloned().collect()
     }
 
     /// Returns what other monitors should know: the open incidents, and the end of those that they may hold open.
@@ -192,21 +178,16 @@ impl IncidentBoard {
     /// Notes what another monitor announces at `now`.
     pub fn hear(&self, headline: Headline, now: Moment) {
         let mut heard = self.heard();
-        let has_ended = heard
-            .get(&headline.id)
-            .is_some_and(|(known, _)| known.ended.is_some());
+        let has_ended = heard.get(&headline.id).is_some_and(|(known, _)| known.ended.is_some());
         if (!has_ended || headline.ended.is_some()) && heard.len() < MAX_HEARD {
-            let first = heard
-                .get(&headline.id)
-                .map_or(now, |(_, [first, _])| *first);
+            let first = heard.get(&headline.id).map_or(now, |(_, [first, _])| *first);
             heard.insert(headline.id.clone(), (headline, [first, now]));
         }
     }
 
     /// Notes the hosts that another monitor has yet to page for.
     pub fn hear_unannounced(&self, keys: &[u64], now: Moment) {
-        self.unannounced()
-            .extend(keys.iter().map(|&key| (key, now)));
+        self.unannounced().extend(keys.iter().map(|&key| (key, now)));
     }
 
     /// Returns whether another monitor has lately said that it has yet to page for a host.
@@ -215,24 +196,18 @@ impl IncidentBoard {
     }
 
     fn unannounced(&self) -> MutexGuard<'_, HashMap<u64, Moment>> {
-        self.unannounced
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.unannounced.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns whether another monitor has announced the end of an incident.
     pub fn has_ended_elsewhere(&self, id: &str) -> bool {
         let heard = self.heard();
-        heard
-            .get(id)
-            .is_some_and(|(headline, _)| headline.ended.is_some())
+        heard.get(id).is_some_and(|(headline, _)| headline.ended.is_some())
     }
 
     /// Returns whether another monitor announces an incident as open.
     pub fn is_open_elsewhere(&self, id: &str) -> bool {
-        self.heard()
-            .get(id)
-            .is_some_and(|(headline, _)| headline.ended.is_none())
+        self.heard().get(id).is_some_and(|(headline, _)| headline.ended.is_none())
     }
 
     /// Returns when another monitor first announced an incident.
@@ -281,10 +256,7 @@ impl IncidentBoard {
         let is_valid = |at: Moment| u128::from(now.since(at)) < HEARD.as_nanos();
         heard.retain(|_, (_, [_, at])| is_valid(*at));
         self.unannounced().retain(|_, at| is_valid(*at));
-        heard
-            .values()
-            .map(|(headline, _)| headline.clone())
-            .collect()
+        heard.values().map(|(headline, _)| headline.clone()).collect()
     }
 
     fn heard(&self) -> MutexGuard<'_, HashMap<String, (Headline, [Moment; 2])>> {
@@ -300,10 +272,7 @@ impl IncidentBoard {
             !Arc::ptr_eq(domains.fleet(), fleet) || !Arc::ptr_eq(routes, &network)
         });
         let (domains, _) = cached.get_or_insert_with(|| {
-            (
-                Domains::new(fleet, |to| gateway(&network, to)).into(),
-                network,
-            )
+            (Domains::new(fleet, |to| gateway(&network, to)).into(), network)
         });
         domains.clone()
     }
@@ -337,20 +306,13 @@ mod tests {
     }
 
     fn ids(incidents: &[Arc<Incident>]) -> Vec<&str> {
-        incidents
-            .iter()
-            .map(|incident| &*incident.headline.id)
-            .collect()
+        incidents.iter().map(|incident| &*incident.headline.id).collect()
     }
 
     #[test]
     fn end_is_exposed_until_prometheus_could_have_seen_it() {
         let board = IncidentBoard::default();
-        let ages = [
-            ("old", RULE_RANGE),
-            ("unscraped", ZERO_TIME),
-            ("new", Duration::ZERO),
-        ];
+        let ages = [("old", RULE_RANGE), ("unscraped", ZERO_TIME), ("new", Duration::ZERO)];
         board.publish(Vec::new(), ages.map(|(id, ago)| ended(id, ago)).into());
         for _ in 0..ZERO_SCRAPES {
             assert_eq!(ids(&board.scrape()), ["unscraped", "new"]);

@@ -30,33 +30,18 @@ pub struct Term {
 impl Leadership {
     /// Returns the view of a monitor that follows `leader`.
     pub fn of(leader: Option<Arc<str>>) -> Self {
-        Self {
-            leader,
-            own: None,
-            stands_in: false,
-            backup_place: 0,
-        }
+        Self { leader, own: None, stands_in: false, backup_place: 0 }
     }
 
     /// Returns the view of the leader itself.
     pub fn own(name: Arc<str>, term: Term) -> Self {
-        Self {
-            leader: Some(name),
-            own: Some(term),
-            stands_in: false,
-            backup_place: 0,
-        }
+        Self { leader: Some(name), own: Some(term), stands_in: false, backup_place: 0 }
     }
 
     /// Returns the view of a monitor outside of a cluster, which always leads.
     pub fn alone() -> Self {
         let (token, until) = (None, BootTime(u64::MAX));
-        Self {
-            leader: None,
-            own: Some(Term { token, until }),
-            stands_in: false,
-            backup_place: 0,
-        }
+        Self { leader: None, own: Some(Term { token, until }), stands_in: false, backup_place: 0 }
     }
 
     /// Returns whether another monitor leads, as far as this one knows.

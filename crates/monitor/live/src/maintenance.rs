@@ -43,9 +43,7 @@ pub fn window_of_host(
     targets: &TargetsInMaintenance,
     host: TargetIndex,
 ) -> Option<&Arc<MaintenanceWindow>> {
-    targets
-        .get(&host)
-        .filter(|window| window.service().is_none())
+    targets.get(&host).filter(|window| window.service().is_none())
 }
 
 /// An operator's latest decision to hold or resume all actions. The later of two decisions wins.
@@ -189,9 +187,7 @@ impl Maintenance {
     pub async fn save_error(&self) -> Option<String> {
         let mut saved = self.saved.subscribe();
         let is_current = |saved: &Option<(MaintenanceWindows, _)>| {
-            saved
-                .as_ref()
-                .is_none_or(|(windows, _)| Arc::ptr_eq(windows, &self.windows.borrow()))
+            saved.as_ref().is_none_or(|(windows, _)| Arc::ptr_eq(windows, &self.windows.borrow()))
         };
         let saved = saved.wait_for(is_current).await.ok()?;
         saved.as_ref()?.1.clone()
@@ -205,10 +201,7 @@ impl Maintenance {
 
     /// Returns whether the configuration has a window with this id.
     pub fn is_configured(&self, id: &str) -> bool {
-        self.calendar()
-            .configured
-            .iter()
-            .any(|window| window.id == id)
+        self.calendar().configured.iter().any(|window| window.id == id)
     }
 
     fn calendar(&self) -> MutexGuard<'_, Calendar> {
@@ -235,22 +228,13 @@ impl Maintenance {
             .is_some_and(|(known, time)| Arc::ptr_eq(known, &windows) && time.contains(&now))
         {
             let upcoming = upcoming(&windows, &calendar.configured, now);
-            let changes = upcoming.iter().map(|window| {
-                if window.has_begun(now) {
-                    window.until
-                } else {
-                    window.since
-                }
-            });
-            calendar.valid = Some((
-                windows,
-                now..changes.min().unwrap_or(now + Duration::from_hours(24)),
-            ));
-            let current: MaintenanceWindows = upcoming
-                .into_iter()
-                .filter(|window| window.has_begun(now))
-                .map(Arc::new)
-                .collect();
+            let changes = upcoming
+                .iter()
+                .map(|window| if window.has_begun(now) { window.until } else { window.since });
+            calendar.valid =
+                Some((windows, now..changes.min().unwrap_or(now + Duration::from_hours(24))));
+            let current: MaintenanceWindows =
+                upcoming.into_iter().filter(|window| window.has_begun(now)).map(Arc::new).collect();
             if current != calendar.current {
                 calendar.current = current;
             }
@@ -275,17 +259,10 @@ impl Maintenance {
         }
         let mut longest_first: Vec<_> = windows.iter().collect();
         longest_first.sort_by_key(|window| {
-            std::cmp::Reverse((
-                window.service().is_none(),
-                window.is_until_up(),
-                window.until,
-            ))
+            std::cmp::Reverse((window.service().is_none(), window.is_until_up(), window.until))
         });
-        let (mut search, mut taken, mut targets) = (
-            TargetSearch::new(fleet),
-            TargetSet::default(),
-            HashMap::new(),
-        );
+        let (mut search, mut taken, mut targets) =
+            (TargetSearch::new(fleet), TargetSet::default(), HashMap::new());
         let worsened =
             search.with_keys(&self.worsened.lock().unwrap_or_else(PoisonError::into_inner));
         for window in longest_first {
@@ -293,10 +270,7 @@ impl Maintenance {
                 taken.merge(&worsened);
             }
             let new = window.targets(&mut search).difference(&taken);
-            targets.extend(
-                new.iter()
-                    .map(|target| (TargetIndex(target), window.clone())),
-            );
+            targets.extend(new.iter().map(|target| (TargetIndex(target), window.clone())));
             taken.merge(&new);
         }
         for error in search.errors() {
@@ -327,9 +301,7 @@ fn merge(
         Some(known) if known.ended => return false,
         Some(known) if window.ended => *known = Arc::new(window),
         Some(known) => {
-            let shorter = window
-                .list
-                .and_then(|list| known.keeping(|key| list.contains(key), now));
+            let shorter = window.list.and_then(|list| known.keeping(|key| list.contains(key), now));
             let Some(shorter) = shorter else {
                 return false;
             };
@@ -365,21 +337,15 @@ fn upcoming(
     let next = |window: &Arc<MaintenanceWindow>| {
         let ends = ends.get(&*window.id).filter(|_| window.repeat().is_some());
         let mut one = window.occurrence(now)?;
-        while let Some(&end) = ends
-            .into_iter()
-            .flatten()
-            .find(|end| (one.since..one.until).contains(end))
+        while let Some(&end) =
+            ends.into_iter().flatten().find(|end| (one.since..one.until).contains(end))
         {
             one = window.occurrence_after(end, now)?;
         }
         Some(one)
     };
-    let mut all: Vec<_> = added
-        .iter()
-        .chain(&**configured)
-        .filter(|window| !window.ended)
-        .filter_map(next)
-        .collect();
+    let mut all: Vec<_> =
+        added.iter().chain(&**configured).filter(|window| !window.ended).filter_map(next).collect();
     all.sort_by_key(|window| window.since);
     all
 }

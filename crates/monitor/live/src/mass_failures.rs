@@ -59,10 +59,9 @@ impl fmt::Display for MassFailure {
                 f,
                 "through gateway {name} do not answer: suspect the gateway or what is behind it"
             ),
-            FailureScope::Group => write!(
-                f,
-                "of group {name} do not answer: suspect what they have in common"
-            ),
+            FailureScope::Group => {
+                write!(f, "of group {name} do not answer: suspect what they have in common")
+            }
         }
     }
 }

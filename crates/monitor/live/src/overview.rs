@@ -65,19 +65,10 @@ impl Live {
         let own = self.snapshot();
         let (fleet, maintenance) = match &shared {
             None => (own.fleet.clone(), own.maintenance.clone()),
-            Some((judged, _)) => (
-                judged.fleet.clone(),
-                self.maintenance.targets(&judged.fleet),
-            ),
+            Some((judged, _)) => (judged.fleet.clone(), self.maintenance.targets(&judged.fleet)),
         };
         self.last_whole_maintenance.store(maintenance.clone());
-        Overview {
-            fleet,
-            maintenance,
-            own,
-            shared,
-            replaced: BTreeMap::new(),
-        }
+        Overview { fleet, maintenance, own, shared, replaced: BTreeMap::new() }
     }
 
     /// Returns the whole fleet.
@@ -99,9 +90,7 @@ impl Live {
 
     /// Returns every change of a verdict in the whole fleet.
     pub fn whole_events(&self) -> &Events {
-        self.shared
-            .get()
-            .map_or(&self.events, |shared| &shared.events)
+        self.shared.get().map_or(&self.events, |shared| &shared.events)
     }
 }
 
@@ -205,8 +194,7 @@ impl Overview<'_> {
             return None;
         }
         let class = self.fleet.target(index)?.class;
-        self.fleet
-            .cut_off_by(class, &|parent| self.parent_state(parent))
+        self.fleet.cut_off_by(class, &|parent| self.parent_state(parent))
     }
 
     pub(crate) fn parent_state(&self, parent: TargetIndex) -> ParentState {
@@ -225,8 +213,7 @@ impl Overview<'_> {
     /// Returns the targets that are in maintenance until they are up, in no order.
     pub fn known_dead(&self) -> impl Iterator<Item = (TargetIndex, &MaintenanceWindow)> {
         let all = self.maintenance.iter();
-        all.filter(|(_, window)| window.is_until_up())
-            .map(|(&index, window)| (index, &**window))
+        all.filter(|(_, window)| window.is_until_up()).map(|(&index, window)| (index, &**window))
     }
 
     /// Returns the number in the whole fleet of a target that this monitor observes.
@@ -244,10 +231,7 @@ impl Overview<'_> {
         let own = states.troubled(self.own.fleet.targets.len()).into_iter();
         let lossy = own.filter(|&index| {
             states.loss(index).is_lossy()
-                && self
-                    .own
-                    .reading(index)
-                    .is_some_and(|reading| reading.is_lossy())
+                && self.own.reading(index).is_some_and(|reading| reading.is_lossy())
         });
         let mut lossy: Vec<_> = lossy.filter_map(|index| self.in_whole(index)).collect();
         lossy.sort_unstable();
@@ -258,13 +242,9 @@ impl Overview<'_> {
     pub fn flapping_targets(&self) -> HashSet<TargetIndex> {
         let Some((_, keys)) = &self.shared else {
             let rows = self.own.flapping.iter().map(|row| TargetIndex(row.0));
-            return rows
-                .filter(|&index| self.fleet.target(index).is_some())
-                .collect();
+            return rows.filter(|&index| self.fleet.target(index).is_some()).collect();
         };
-        keys.iter()
-            .filter_map(|&key| self.fleet.find_key(key))
-            .collect()
+        keys.iter().filter_map(|&key| self.fleet.find_key(key)).collect()
     }
 
     /// Returns the services that flap.
@@ -323,21 +303,14 @@ impl Overview<'_> {
         self.flaps_as_zombie(host).filter(|&as_zombie| as_zombie)?;
         let services = self.fleet.services_of(host).filter_map(|(index, service)| {
             let row = self.own.live.observed.sessions.row_index(index);
-            Some((
-                service,
-                self.outages(row, self.fleet.service_key(service)?)?,
-            ))
+            Some((service, self.outages(row, self.fleet.service_key(service)?)?))
         });
         services.max_by_key(|(_, outages)| outages.count)
     }
 
     /// Returns the targets of this monitor that some monitors reach and others do not.
     pub fn disputed_targets(&self) -> HashSet<TargetIndex> {
-        let disputed = self
-            .own
-            .disputes
-            .keys()
-            .filter_map(|&index| self.own.reading(index));
+        let disputed = self.own.disputes.keys().filter_map(|&index| self.own.reading(index));
         disputed
             .filter(TargetReading::is_disputed)
             .filter_map(|reading| self.in_whole(reading.index))
@@ -427,10 +400,8 @@ impl Overview<'_> {
                 // Votes carry only the state. The detailed cause is known only to a monitor that observes the target.
                 let own = self.own.target(&self.fleet.id_of(target));
                 let own = own.filter(|reading| reading.verdict.state() == verdict.state());
-                let cause = own.map_or_else(
-                    || self.cause(index, target, verdict),
-                    |reading| reading.cause(),
-                );
+                let cause = own
+                    .map_or_else(|| self.cause(index, target, verdict), |reading| reading.cause());
                 (cause, flapping.contains(&self.fleet.key_of(target)))
             }
         };

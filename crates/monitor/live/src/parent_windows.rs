@@ -64,10 +64,7 @@ impl CutBoard {
         }
         let has_ended = cuts.len() < before.recent.len();
         let (parents, detection) = cutting_parents(overview);
-        for parent in parents
-            .into_iter()
-            .filter_map(|parent| fleet.target(parent))
-        {
+        for parent in parents.into_iter().filter_map(|parent| fleet.target(parent)) {
             let key = fleet.key_of(parent);
             let cut = Cut {
                 last_seen: now,
@@ -80,16 +77,8 @@ impl CutBoard {
             cut.first_end.get_or_insert(cut.last_seen);
         }
         let was_over = |key| before.recent.get(key).map(|cut| cut.is_over);
-        let has_changed = cuts
-            .iter()
-            .any(|(key, cut)| was_over(key) != Some(cut.is_over));
-        self.0.store(
-            Cuts {
-                recent: cuts,
-                detection,
-            }
-            .into(),
-        );
+        let has_changed = cuts.iter().any(|(key, cut)| was_over(key) != Some(cut.is_over));
+        self.0.store(Cuts { recent: cuts, detection }.into());
         has_ended || has_changed
     }
 }
@@ -105,21 +94,12 @@ pub struct ParentWindows {
 impl ParentWindows {
     /// Reads the [`CutBoard`].
     pub fn of(overview: &Overview<'_>) -> Self {
-        let cuts = overview
-            .own
-            .live
-            .extensions
-            .board::<CutBoard>()
-            .0
-            .load_full();
+        let cuts = overview.own.live.extensions.board::<CutBoard>().0.load_full();
         let found = cuts.recent.iter().filter_map(|(&key, &cut)| {
             let parent = overview.fleet.find_key(key)?;
             has_timed_window(overview, parent).then_some((parent, cut))
         });
-        Self {
-            cuts: found.collect(),
-            detection: cuts.detection,
-        }
+        Self { cuts: found.collect(), detection: cuts.detection }
     }
 
     /// Returns whether work on its parents explains the verdict on a host.
@@ -129,13 +109,9 @@ impl ParentWindows {
 
     fn explain(&self, overview: &Overview<'_>, host: TargetIndex, verdict: Verdict) -> bool {
         let fleet = &overview.fleet;
-        let parents = fleet
-            .target(host)
-            .map_or(&[][..], |target| fleet.parents(target.class));
+        let parents = fleet.target(host).map_or(&[][..], |target| fleet.parents(target.class));
         let explains = |parent| {
-            self.cuts
-                .get(&parent)
-                .is_some_and(|cut| cut.explains(verdict))
+            self.cuts.get(&parent).is_some_and(|cut| cut.explains(verdict))
                 || self.explain(overview, parent, verdict)
                     && (overview.verdict(parent).state() != State::Dead
                         || self.cover(overview, parent))
@@ -205,9 +181,7 @@ fn cutting_parents(overview: &Overview<'_>) -> (Vec<TargetIndex>, Duration) {
         return (Vec::new(), detection);
     }
     let mut by_class = vec![Tally::default(); blocked.len()];
-    for (host, target) in fleet
-        .iter()
-        .filter(|(_, target)| !blocked[target.class.get()].is_empty())
+    for (host, target) in fleet.iter().filter(|(_, target)| !blocked[target.class.get()].is_empty())
     {
         let (tally, verdict) = (&mut by_class[target.class.get()], overview.verdict(host));
         match verdict.state() {

@@ -111,10 +111,9 @@ pub fn cause_with_service(
     let has_failed = |service: Verdict| matches!(service.bare_cause(), Cause::FailureReported(_));
     if verdict.state() == State::Zombie && all_dead.len() > 1 {
         all_dead.sort_by_key(|(service, _)| service.since());
-        let services = all_dead.into_iter().map(|(service, name)| DeadService {
-            name,
-            has_failed: has_failed(service),
-        });
+        let services = all_dead
+            .into_iter()
+            .map(|(service, name)| DeadService { name, has_failed: has_failed(service) });
         return Cause::ServicesDead(services.collect());
     }
     let dead = reason.filter(|service| service.state() == State::Dead);
@@ -213,9 +212,7 @@ impl<'a> ServiceReading<'a> {
         index: ServiceIndex,
         service: &'a Service,
     ) -> Option<Self> {
-        let Observed {
-            table, sessions, ..
-        } = &*snapshot.live.observed;
+        let Observed { table, sessions, .. } = &*snapshot.live.observed;
         let service_verdicts = &snapshot.live.published.service_verdicts;
         let target = snapshot.fleet.host_of(service)?;
         let row = sessions.row(table.rows(), index);
@@ -243,17 +240,9 @@ impl<'a> ServiceReading<'a> {
 
     /// Returns the length of the restart that it has announced, counted from its last beat.
     pub fn restart_time(&self) -> Option<Duration> {
-        let (sessions, beat) = (
-            &self.snapshot.live.observed.sessions,
-            self.row.newest_beat(),
-        );
+        let (sessions, beat) = (&self.snapshot.live.observed.sessions, self.row.newest_beat());
         let details = (sessions.is_heard(self.index)).then(|| sessions.details(self.index))?;
-        details
-            .restart
-            .until(beat.seq)
-            .0
-            .checked_sub(beat.at)
-            .map(Duration::from_nanos)
+        details.restart.until(beat.seq).0.checked_sub(beat.at).map(Duration::from_nanos)
     }
 
     /// Returns what this monitor alone thinks of it.
@@ -283,10 +272,7 @@ impl<'a> TargetReading<'a> {
     /// Reads a target; `None` if there is none with this number.
     #[inline]
     pub(super) fn new(snapshot: &'a Snapshot<'a>, index: TargetIndex) -> Option<Self> {
-        let (table, verdicts) = (
-            &snapshot.live.observed.table,
-            &snapshot.live.published.verdicts,
-        );
+        let (table, verdicts) = (&snapshot.live.observed.table, &snapshot.live.published.verdicts);
         let target = snapshot.fleet.target(index)?;
         Some(Self {
             index,
@@ -386,9 +372,7 @@ impl<'a> TargetReading<'a> {
     /// Returns how many scheduled pings were missed; `None` if it is not pinged.
     pub fn scheduled_pings_missed(&self) -> Option<u32> {
         let states = &self.observed().target_states;
-        self.class
-            .pinged
-            .then(|| states.scheduled_missed(self.index))
+        self.class.pinged.then(|| states.scheduled_missed(self.index))
     }
 
     /// Returns how many answers were late.
@@ -426,12 +410,8 @@ impl<'a> TargetReading<'a> {
     /// Returns how long the last ping took in each direction; `None` if the clocks do not show it: this machine's is not
     /// synchronised, or they differ by more than a ping takes.
     pub fn one_way_delays(&self) -> Option<OneWayDelays> {
-        let exchange = self
-            .exchange()
-            .filter(|_| self.snapshot.wall.is_synchronised)?;
-        let [forward, back] = exchange
-            .delays(self.snapshot.wall.offset)?
-            .map(Duration::from_nanos);
+        let exchange = self.exchange().filter(|_| self.snapshot.wall.is_synchronised)?;
+        let [forward, back] = exchange.delays(self.snapshot.wall.offset)?.map(Duration::from_nanos);
         Some(OneWayDelays { forward, back })
     }
 
@@ -439,9 +419,7 @@ impl<'a> TargetReading<'a> {
     pub fn host_time(&self) -> Option<Duration> {
         let (seq, rtt_ns) = self.row.pong();
         let exchange = self.exchange().filter(|exchange| exchange.seq == seq)?;
-        Some(Duration::from_nanos(
-            rtt_ns.checked_sub(exchange.delay)?.into(),
-        ))
+        Some(Duration::from_nanos(rtt_ns.checked_sub(exchange.delay)?.into()))
     }
 
     /// Returns the times that the host's newest pong reported.
@@ -460,10 +438,7 @@ impl<'a> TargetReading<'a> {
 
     /// Returns when the first certificate of its last handshake expires, s since the Unix epoch; `None` unless its probe uses TLS.
     pub fn certificate_expiry(&self) -> Option<u64> {
-        self.class
-            .http
-            .as_ref()
-            .filter(|query| query.may_use_tls())?;
+        self.class.http.as_ref().filter(|query| query.may_use_tls())?;
         self.observed().connections.certificate_expiry(self.index)
     }
 
@@ -498,10 +473,7 @@ impl<'a> TargetReading<'a> {
 
     /// Returns the result of its MTU check.
     pub fn mtu(&self) -> MtuStatus {
-        let status = self
-            .class
-            .mtu
-            .map(|_| self.observed().quality.mtu(self.index));
+        let status = self.class.mtu.map(|_| self.observed().quality.mtu(self.index));
         status.unwrap_or(MtuStatus::Fine)
     }
 

@@ -39,10 +39,9 @@ impl ServiceCounts {
         let not_up = self.not_up.iter();
         match state {
             State::Up => self.hosts - not_up.map(|alike| alike.hosts).sum::<u64>(),
-            _ => not_up
-                .filter(|alike| alike.verdict.state() == state)
-                .map(|alike| alike.hosts)
-                .sum(),
+            _ => {
+                not_up.filter(|alike| alike.verdict.state() == state).map(|alike| alike.hosts).sum()
+            }
         }
     }
 
@@ -60,11 +59,7 @@ impl ServiceCounts {
             alike.verdict == verdict && alike.failure.as_ref().map(CheckFailure::reason) == reason
         });
         let Some(alike) = alike else {
-            return self.not_up.push(AlikeServices {
-                verdict,
-                failure: failure.cloned(),
-                hosts,
-            });
+            return self.not_up.push(AlikeServices { verdict, failure: failure.cloned(), hosts });
         };
         alike.hosts += hosts;
         if let Some(shared) = (alike.failure.as_mut()).filter(|shared| Some(&**shared) != failure) {
@@ -79,9 +74,7 @@ impl Overview<'_> {
         let (fleet, up) = (&self.fleet, State::Up as usize);
         let sizes = self.own.live.services_per_group.get(fleet, || {
             let mut sizes = vec![0; fleet.groups.len()];
-            let groups = fleet
-                .services()
-                .filter_map(|(_, service)| group_of(fleet, service));
+            let groups = fleet.services().filter_map(|(_, service)| group_of(fleet, service));
             groups.for_each(|group| sizes[group as usize] += 1);
             sizes
         });
@@ -97,11 +90,7 @@ impl Overview<'_> {
     /// Returns the size of [`Self::services_by_name`], without making it.
     pub fn count_service_names(&self) -> usize {
         let fleet = &self.fleet;
-        self.own
-            .live
-            .service_sizes
-            .get(fleet, || sizes(fleet))
-            .len()
+        self.own.live.service_sizes.get(fleet, || sizes(fleet)).len()
     }
 
     /// Counts services by their name and the number of their group.
@@ -113,11 +102,7 @@ impl Overview<'_> {
     pub fn services_by_name_and_failure(&self) -> BTreeMap<(Arc<str>, u32), ServiceCounts> {
         let failures = &self.own.live.check_failures;
         self.count_services(|verdict, service| {
-            failures.behind(
-                &verdict.cause(|_| service.name.clone()),
-                &self.fleet,
-                service,
-            )
+            failures.behind(&verdict.cause(|_| service.name.clone()), &self.fleet, service)
         })
     }
 
@@ -143,8 +128,7 @@ impl Overview<'_> {
             }
         }
         let all = all.into_iter();
-        all.map(|((name, group), counts)| ((name.clone(), group), counts))
-            .collect()
+        all.map(|((name, group), counts)| ((name.clone(), group), counts)).collect()
     }
 }
 
@@ -160,7 +144,5 @@ fn sizes(fleet: &Fleet) -> ServiceSizes {
         }
     }
     let sizes = sizes.into_iter();
-    sizes
-        .map(|((name, group), size)| ((name.clone(), group), size))
-        .collect()
+    sizes.map(|((name, group), size)| ((name.clone(), group), size)).collect()
 }

@@ -78,16 +78,9 @@ mod tests {
     use crate::verdicts::Verdict;
 
     fn fleet(hosts: &BTreeMap<u8, bool>, old: &Fleet) -> Arc<Fleet> {
-        let target = |host: &u8| Target {
-            name: Name::Given(host.to_string().into()),
-            ..Target::default()
-        };
-        let group = Group {
-            name: "web".into(),
-            labels: [].into(),
-            gone: false,
-            min_up: None,
-        };
+        let target =
+            |host: &u8| Target { name: Name::Given(host.to_string().into()), ..Target::default() };
+        let group = Group { name: "web".into(), labels: [].into(), gone: false, min_up: None };
         let fleet = Fleet {
             groups: vec![group],
             classes: vec![Class::default()],

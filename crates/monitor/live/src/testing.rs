@@ -31,23 +31,12 @@ use crate::{
 const LATE_AFTER: Duration = Duration::from_millis(250);
 
 fn class(group: u32) -> Class {
-    Class {
-        group,
-        late_after: LATE_AFTER,
-        ..Class::default()
-    }
+    Class { group, late_after: LATE_AFTER, ..Class::default() }
 }
 
 fn group(name: &str, labels: &[(&str, &str)]) -> Group {
-    let labels = labels
-        .iter()
-        .map(|&(name, value)| (name.into(), value.into()));
-    Group {
-        name: name.into(),
-        labels: labels.collect(),
-        gone: false,
-        min_up: None,
-    }
+    let labels = labels.iter().map(|&(name, value)| (name.into(), value.into()));
+    Group { name: name.into(), labels: labels.collect(), gone: false, min_up: None }
 }
 
 fn target(name: Option<&str>, address: Option<&str>, class: u16) -> Target {
@@ -64,33 +53,20 @@ fn service(target: u32, name: &str, identity: [u64; 2]) -> Service {
         TargetIndex(target),
         name.into(),
         identity,
-        SessionPolicy {
-            timeout: 0,
-            interval: 0,
-            critical_after: 2,
-        },
+        SessionPolicy { timeout: 0, interval: 0, critical_after: 2 },
     )
 }
 
 /// Records a pong of the last ping.
 fn pong(row: &Row, rtt: Duration) {
     let late = rtt > LATE_AFTER;
-    assert!(row.record(
-        row.sent(),
-        rtt.as_nanos() as u32,
-        late,
-        4_000 << 16 | 0xffff,
-        7
-    ));
+    assert!(row.record(row.sent(), rtt.as_nanos() as u32, late, 4_000 << 16 | 0xffff, 7));
 }
 
 /// Three of four beats of the first service arrive, from its second sender; the other service is dead.
 fn beat(live: &Live) {
     let [first, _, third] = [0, 1, 2].map(ServiceIndex);
-    let row = live
-        .observed
-        .sessions
-        .row(live.observed.table.rows(), first);
+    let row = live.observed.sessions.row(live.observed.table.rows(), first);
     row.assign_service([11, 1]);
     row.open_session(&Message::beat(11, 1, 1, 9, 0), 1);
     for seq in [2, 4] {
@@ -100,10 +76,7 @@ fn beat(live: &Live) {
     live.observed.sessions.count_restart(first);
     let verdicts = &live.published.service_verdicts;
     verdicts.set(first, Verdict::new(State::Up, &Cause::Beats, Moment(0)));
-    verdicts.set(
-        third,
-        Verdict::new(State::Dead, &Cause::SessionEnded, Moment(0)),
-    );
+    verdicts.set(third, Verdict::new(State::Dead, &Cause::SessionEnded, Moment(0)));
 }
 
 /// Makes one target good, one late and one dead.
@@ -112,10 +85,7 @@ fn judge(live: &Live, metrics: &MonitorMetrics) {
         let target = TargetIndex(number);
         let before = live.observed.target_states.get(target);
         let after = before.after(outcome, Policy::default());
-        let opinion = Opinion {
-            state: after.state,
-            beats: (number == 0).then_some(true),
-        };
+        let opinion = Opinion { state: after.state, beats: (number == 0).then_some(true) };
         live.observed.target_states.set(target, after, opinion);
         if after.state != before.state {
             let verdict = Verdict::new(after.state, &Cause::Missed(after.missed), Moment(0));
@@ -156,17 +126,10 @@ pub fn sample() -> Exporter {
         classes: vec![class(0), class(2)],
         labels: vec![[("slot".into(), "7\"".into())].into()].into(),
         targets: vec![
-            Some(target(
-                Some("web-1.example.org"),
-                Some("192.0.2.10:4862"),
-                0,
-            )),
+            Some(target(Some("web-1.example.org"), Some("192.0.2.10:4862"), 0)),
             Some(target(None, Some("192.0.2.11:4862"), 0)),
             None,
-            Some(Target {
-                labels: 1,
-                ..target(None, Some("[2001:db8::7]:9000"), 0)
-            }),
+            Some(Target { labels: 1, ..target(None, Some("[2001:db8::7]:9000"), 0) }),
             Some(target(Some("a\"b\\c\nd"), None, 1)),
         ]
         .into(),
@@ -180,12 +143,8 @@ pub fn sample() -> Exporter {
         ..Fleet::default()
     };
     let live = Live::new(Arc::new(Table::in_memory(11).unwrap()), 8, 4);
-    let ports = Ports {
-        first: [40_000, 50_000].map(NonZeroU16::new),
-        paths: 4,
-        probers: 1,
-        beats: None,
-    };
+    let ports =
+        Ports { first: [40_000, 50_000].map(NonZeroU16::new), paths: 4, probers: 1, beats: None };
     live.ports.set(ports).unwrap();
     for ping in 0..80 {
         if ping % 4 == 2 && ping >= 20 {
@@ -199,16 +158,12 @@ pub fn sample() -> Exporter {
     live.fleet.store(Arc::new(fleet));
 
     let rows = live.observed.table.rows();
-    for (number, rtts) in [
-        (0, &[120_000, 95_123][..]),
-        (1, &[300_000_000, 301_000_000]),
-        (3, &[1_000_000_007]),
-    ] {
+    for (number, rtts) in
+        [(0, &[120_000, 95_123][..]), (1, &[300_000_000, 301_000_000]), (3, &[1_000_000_007])]
+    {
         for &rtt in rtts {
             rows[number].open();
-            live.observed
-                .target_states
-                .count_ping(TargetIndex(number as u32));
+            live.observed.target_states.count_ping(TargetIndex(number as u32));
             pong(&rows[number], Duration::from_nanos(rtt));
         }
     }

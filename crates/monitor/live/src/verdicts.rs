@@ -98,11 +98,7 @@ where
 {
     /// Creates `count` verdicts, all pending.
     pub fn new(count: usize) -> Self {
-        Self {
-            words: Zeroed::new(count),
-            up: Marks::new(count),
-            by: PhantomData,
-        }
+        Self { words: Zeroed::new(count), up: Marks::new(count), by: PhantomData }
     }
 
     /// Returns the verdict at an index.
@@ -146,16 +142,10 @@ mod tests {
         let verdicts = Verdicts::new(2);
         let [first, second] = [0, 1].map(TargetIndex);
         for state in State::ALL {
-            verdicts.set(
-                second,
-                Verdict::new(state, &Cause::Missed(3), years + 999_999),
-            );
+            verdicts.set(second, Verdict::new(state, &Cause::Missed(3), years + 999_999));
             let verdict = verdicts.get(second);
             let cause = verdict.cause(|_| "".into());
-            assert_eq!(
-                (verdict.state(), verdict.since(), cause),
-                (state, years, Cause::Missed(3))
-            );
+            assert_eq!((verdict.state(), verdict.since(), cause), (state, years, Cause::Missed(3)));
         }
         assert_eq!(verdicts.get(first).state(), State::Pending);
         assert_eq!(verdicts.other_than_up(2), [first, second]);

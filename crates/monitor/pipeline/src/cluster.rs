@@ -50,14 +50,11 @@ impl ClusterView {
             leadership.borrow().term(clock::boot_time()).is_some()
         });
         let peers = members.clone();
-        live.observed
-            .sessions
-            .relays
-            .set_peers(Box::new(move |source| {
-                let peers = peers.borrow();
-                let mut addresses = peers.iter().filter_map(|peer| peer.address);
-                addresses.any(|address| address.ip().to_canonical() == source)
-            }));
+        live.observed.sessions.relays.set_peers(Box::new(move |source| {
+            let peers = peers.borrow();
+            let mut addresses = peers.iter().filter_map(|peer| peer.address);
+            addresses.any(|address| address.ip().to_canonical() == source)
+        }));
         let view = Self {
             membership: membership.clone(),
             members,
@@ -77,10 +74,7 @@ impl ClusterView {
         outvoted
             .map(|(group, peers)| {
                 let [here, there] = [own, peers[0]].map(|member| {
-                    members[member]
-                        .fleet
-                        .as_ref()
-                        .map_or(0, |fleet| fleet.targets(&group))
+                    members[member].fleet.as_ref().map_or(0, |fleet| fleet.targets(&group))
                 });
                 let peer = &self.membership.members[peers[0]].name;
                 let details = if here == there {
@@ -89,13 +83,7 @@ impl ClusterView {
                     format!("it has {here} targets, but {there} on {peer}")
                 };
                 let title = format!("group {group} differs from other monitors");
-                (
-                    FaultSubject {
-                        id: group.to_string(),
-                        title,
-                    },
-                    details,
-                )
+                (FaultSubject { id: group.to_string(), title }, details)
             })
             .collect()
     }
@@ -122,12 +110,7 @@ impl ClusterReader for ClusterView {
         let members = self.members.borrow().clone();
         let leadership = self.leadership.borrow().clone();
         let term = leadership.term(clock::boot_time());
-        let Membership {
-            members: configured,
-            own,
-            rules,
-            ..
-        } = &self.membership;
+        let Membership { members: configured, own, rules, .. } = &self.membership;
         let reports = configured.iter().zip(&*members);
         let reports = reports.map(|(configured, member)| MemberReport {
             name: configured.name.to_string(),
@@ -137,11 +120,7 @@ impl ClusterReader for ClusterView {
             indirect: member.is_live && !member.is_heard() && !member.is_direct,
             clock_offset_seconds: member.clock_offset.filter(|_| member.is_heard()),
             fit: member.is_fit,
-            unfit_reasons: member
-                .reasons
-                .iter()
-                .map(|reason| reason.name().to_owned())
-                .collect(),
+            unfit_reasons: member.reasons.iter().map(|reason| reason.name().to_owned()).collect(),
         });
         ClusterReport {
             monitor: configured[*own].name.to_string(),
@@ -158,9 +137,7 @@ impl ClusterReader for ClusterView {
     fn votes(&self, target: &TargetId) -> VoteAnswer {
         let (answer, votes) = oneshot::channel();
         // If the publisher has ended, so does the answer.
-        let _ = self
-            .publisher
-            .send(PublisherMessage::Votes(target.clone(), answer));
+        let _ = self.publisher.send(PublisherMessage::Votes(target.clone(), answer));
         let members = self.membership.members.iter();
         let names = members.map(|member| member.name.to_string());
         let names: Vec<_> = names.collect();
@@ -171,10 +148,7 @@ impl ClusterReader for ClusterView {
                 vote.map(|(_, state)| state.name().to_owned())
             };
             let votes = names.into_iter().enumerate();
-            let votes = votes.map(|(number, monitor)| VoteReport {
-                monitor,
-                state: state(number),
-            });
+            let votes = votes.map(|(number, monitor)| VoteReport { monitor, state: state(number) });
             Some(votes.collect())
         })
     }

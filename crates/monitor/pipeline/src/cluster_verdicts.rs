@@ -98,39 +98,21 @@ impl ClusterVerdicts {
         on_message: impl Fn(PeerMessage) + Send + Sync + 'static,
         command: impl Fn(ProberCommand) + Send + 'static,
     ) -> anyhow::Result<Self> {
-        let names: Vec<_> = membership
-            .members
-            .iter()
-            .map(|member| member.name.clone())
-            .collect();
+        let names: Vec<_> = membership.members.iter().map(|member| member.name.clone()).collect();
         let (own, rules) = (membership.own, membership.rules);
-        let begin = if membership.is_standby {
-            Agreement::standby
-        } else {
-            Agreement::new
-        };
+        let begin = if membership.is_standby { Agreement::standby } else { Agreement::new };
         let agreement = begin(&membership.identities(), own, rules);
         let cluster_metrics = ClusterMetrics::new(metrics, &names, own);
         let share_size = cluster_metrics.share_size.clone();
         topics.insert(0, live.incidents.clone());
         // The members of an incident must arrive before its headline.
-        topics.insert(
-            0,
-            live.extensions
-                .board::<heartprobe_cluster::outages::OutageBoard>(),
-        );
+        topics.insert(0, live.extensions.board::<heartprobe_cluster::outages::OutageBoard>());
         topics.push(live.identity.clone());
         let evidence = live.extensions.board::<EvidenceBoard>();
         topics.push(evidence.clone());
-        topics.push(
-            live.extensions
-                .board::<heartprobe_cluster::stale_votes::StaleVotes>(),
-        );
+        topics.push(live.extensions.board::<heartprobe_cluster::stale_votes::StaleVotes>());
         topics.push(live.extensions.board::<heartprobe_history::HistoryTopic>());
-        topics.push(
-            live.extensions
-                .board::<heartprobe_cluster::page_urls::PageUrls>(),
-        );
+        topics.push(live.extensions.board::<heartprobe_cluster::page_urls::PageUrls>());
         let cluster = Cluster::join(
             membership,
             cluster_metrics,
@@ -185,9 +167,7 @@ impl ClusterVerdicts {
             target.map_or(NOBODY, |target| fleet.key_of(target))
         };
         let service_key = |service: &Option<Service>| {
-            let key = service
-                .as_ref()
-                .and_then(|service| fleet.service_key(service));
+            let key = service.as_ref().and_then(|service| fleet.service_key(service));
             key.unwrap_or(NOBODY)
         };
         let keys = ByNumber {
@@ -196,17 +176,12 @@ impl ClusterVerdicts {
             first_service: self.first_service as u32,
         };
         let digest = digest(fleet, &keys.targets);
-        if self.members.borrow()[self.own]
-            .fleet
-            .as_deref()
-            .is_some_and(|last| *last != digest)
-        {
+        if self.members.borrow()[self.own].fleet.as_deref().is_some_and(|last| *last != digest) {
             self.differs_until.fill(now + VOTE_DELAY);
         }
         let classes = fleet.whole().classes.iter();
-        let warm_up = classes
-            .map(|class| class.time_to_miss(class.policy.critical_after.into()))
-            .max();
+        let warm_up =
+            classes.map(|class| class.time_to_miss(class.policy.critical_after.into())).max();
         self.cluster.set_fleet(digest, warm_up.unwrap_or_default());
         if fleet.len() == 0 && fleet.unread.is_empty() && fleet.part.is_none() {
             // Streams open with the first votes, and a monitor of jobs alone has none.
@@ -221,20 +196,14 @@ impl ClusterVerdicts {
         let new = self.agreement.set_fleet(keys, share, patience);
         let changed = self.compare_fleets(now);
         self.unreviewed.extend(changed);
-        self.causes
-            .retain(|&number, _| self.agreement.key(number).is_some());
-        self.vetoes
-            .retain(|key| fleet.whole().find_key(key).is_some());
+        self.causes.retain(|&number, _| self.agreement.key(number).is_some());
+        self.vetoes.retain(|key| fleet.whole().find_key(key).is_some());
         // A subject of another shard matters for as long as some monitor misses it.
         self.lost_votes.retain(|key| {
             self.find(key).is_some()
-                || self
-                    .votes_elsewhere(key, now)
-                    .iter()
-                    .any(|(_, state)| !state.is_up())
+                || self.votes_elsewhere(key, now).iter().any(|(_, state)| !state.is_up())
         });
-        self.withheld
-            .retain(|&number, _| self.agreement.key(number).is_some());
+        self.withheld.retain(|&number, _| self.agreement.key(number).is_some());
         self.matched_names.set_fleet(fleet.clone());
         self.follow_names();
         new
@@ -251,8 +220,7 @@ impl ClusterVerdicts {
 
     fn share_name(&mut self, number: u32) {
         if self.agreement.key(number).is_some() {
-            self.matched_names
-                .share(number, self.agreement.own_opinion(number));
+            self.matched_names.share(number, self.agreement.own_opinion(number));
         }
     }
 
@@ -280,8 +248,7 @@ impl ClusterVerdicts {
         }
         let differs =
             |&member: &usize| members[member].confirms_up && now < self.differs_until[member];
-        self.agreement
-            .set_differing((0..members.len()).filter(differs).collect())
+        self.agreement.set_differing((0..members.len()).filter(differs).collect())
     }
 
     /// Notes this monitor's new opinion. A target, unlike a service, has a `recovery_time`.
@@ -292,10 +259,7 @@ impl ClusterVerdicts {
         cause: Cause,
         recovery_time: Option<Duration>,
     ) {
-        let (state, cause) = if self
-            .matched_names
-            .doubts(number, state, self.joining.is_none())
-        {
+        let (state, cause) = if self.matched_names.doubts(number, state, self.joining.is_none()) {
             self.withheld.insert(number, (state, cause));
             (State::Pending, Cause::NoResult)
         } else {
@@ -304,9 +268,7 @@ impl ClusterVerdicts {
         };
         let held = self.held(number, state, &cause);
         match recovery_time {
-            Some(time) => self
-                .agreement
-                .hold_pinged(number, held, time, clock::monotonic()),
+            Some(time) => self.agreement.hold_pinged(number, held, time, clock::monotonic()),
             None => self.agreement.hold(number, held),
         }
         match state {
@@ -327,21 +289,13 @@ impl ClusterVerdicts {
     fn held(&self, number: u32, state: State, cause: &Cause) -> HeldState {
         let is_service = number as usize >= self.first_service;
         let has_failed = is_service && matches!(cause, Cause::FailureReported(_));
-        HeldState {
-            state,
-            is_alive: has_failed || cause.proves_life(),
-        }
+        HeldState { state, is_alive: has_failed || cause.proves_life() }
     }
 
     /// Takes in what another monitor says at `now`. Returns the numbers that verdicts may have changed on.
     pub fn receive(&mut self, message: PeerMessage, now: Moment) -> Vec<u32> {
         let mut changed = match message {
-            PeerMessage::Ballot {
-                from,
-                ballot,
-                at,
-                permit,
-            } => {
+            PeerMessage::Ballot { from, ballot, at, permit } => {
                 drop(permit);
                 let changed = self.agreement.receive(from, ballot, at);
                 self.compare_beats(from, &changed);
@@ -421,10 +375,8 @@ impl ClusterVerdicts {
         // A monitor that hears no majority has nobody to ask, and shows what it sees.
         if self.joining.is_some_and(|end| now >= end)
             && self.agreement.heard(now) <= self.names.len() / 2
-            && let Some((state, cause)) = self
-                .withheld
-                .get(&number)
-                .filter(|opinion| opinion.0.is_up())
+            && let Some((state, cause)) =
+                self.withheld.get(&number).filter(|opinion| opinion.0.is_up())
         {
             return (*state, cause.clone(), false);
         }
@@ -434,9 +386,8 @@ impl ClusterVerdicts {
         let (state, cause) = self.conclude(opinions, is_service, before, own, own_cause);
         if let Some(key) = self.agreement.key(number) {
             // A vote that this monitor has only inherited must not take the place of a lost one.
-            let others = self
-                .is_inherited(number)
-                .then(|| self.agreement.opinions_elsewhere(key, now));
+            let others =
+                self.is_inherited(number).then(|| self.agreement.opinions_elsewhere(key, now));
             self.lost_votes.follow(key, others.unwrap_or(opinions), now);
             if !is_service {
                 self.note_veto(key, opinions, before, now);
@@ -485,11 +436,7 @@ impl ClusterVerdicts {
 
     /// Returns whether no observer of a key of another shard is known to get answers.
     pub fn is_only_presumed(&self, key: u64, now: Moment) -> bool {
-        self.agreement
-            .opinions_elsewhere(key, now)
-            .confirmed()
-            .reached()
-            == 0
+        self.agreement.opinions_elsewhere(key, now).confirmed().reached() == 0
     }
 
     /// Returns the verdict that follows from these opinions, and why. `own` is this monitor's opinion among them, with its cause.

@@ -50,9 +50,5 @@ pub fn has_older_peer(members: &[MemberStatus]) -> bool {
 /// certificate incident suits both 0.2.0 and 0.3.0. Neither has `stated` its release, but 0.2.0
 /// always writes the field `jobs`, and 0.3.0 never does.
 pub fn readable_by(stated: Option<Release>, has_jobs: bool) -> Release {
-    stated.unwrap_or(if has_jobs {
-        Release::V0_2
-    } else {
-        Release::V0_3
-    })
+    stated.unwrap_or(if has_jobs { Release::V0_2 } else { Release::V0_3 })
 }

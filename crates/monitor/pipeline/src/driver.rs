@@ -113,10 +113,7 @@ impl Driver {
             number => format!("prober-{number}"),
         };
         let thread = threads::spawn(&name, move || self.run(&inbox, &woken))?;
-        Ok(Handle {
-            commander: Commander { commands, waker },
-            thread,
-        })
+        Ok(Handle { commander: Commander { commands, waker }, thread })
     }
 
     fn run(
@@ -165,10 +162,8 @@ impl Driver {
                 self.prober.set_fleet(fleet, steps);
             }
             ProberCommand::Links(links, interfaces) => {
-                if let Some(kernel) = self
-                    .engines
-                    .real()
-                    .and_then(|engines| engines.kernel.as_mut())
+                if let Some(kernel) =
+                    self.engines.real().and_then(|engines| engines.kernel.as_mut())
                 {
                     kernel.keep(&links);
                 }
@@ -224,19 +219,12 @@ impl Driver {
     fn wait(&mut self, waker: &Waker) -> io::Result<()> {
         let now = clock::monotonic();
         let mut next = self.prober.next_turn(now);
-        let beats = self
-            .engines
-            .real()
-            .and_then(|engines| engines.beats.as_ref());
+        let beats = self.engines.real().and_then(|engines| engines.beats.as_ref());
         if beats.is_some_and(BeatSockets::is_busy) {
             next = next.min(now + BEAT_BATCHING);
         }
         let is_nap = next.since(now) < SHORT_WAIT.as_nanos() as u64;
-        let watches = self
-            .engines
-            .real()
-            .filter(|_| !is_nap)
-            .map(|engines| engines.watches());
+        let watches = self.engines.real().filter(|_| !is_nap).map(|engines| engines.watches());
         wait(watches.into_iter().flatten(), waker, next)
     }
 }
@@ -252,11 +240,7 @@ struct ThreadUsage {
 
 impl ThreadUsage {
     fn since(now: Moment) -> Self {
-        Self {
-            since: now,
-            turned: now,
-            worked: 0,
-        }
+        Self { since: now, turned: now, worked: 0 }
     }
 
     /// Ends a turn at `now`. At the end of a measuring period, returns the thread's utilisation from 0 to 1.

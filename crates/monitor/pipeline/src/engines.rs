@@ -50,12 +50,7 @@ impl ProberEngines {
         match command {
             EngineCommand::Keys(keys) => engines.set_keys(keys),
             EngineCommand::TrafficClass(traffic_class) => engines.set_traffic_class(traffic_class),
-            EngineCommand::Open {
-                interface,
-                mac,
-                cpu_limit,
-                answer,
-            } => {
+            EngineCommand::Open { interface, mac, cpu_limit, answer } => {
                 let kernel = engines.kernel.as_mut();
                 let opened = kernel.map_or(Ok(()), |kernel| kernel.open(interface, mac, cpu_limit));
                 // The caller may have given up.

@@ -77,10 +77,8 @@ const LARGE_FLEET_FULL_READ_INTERVAL: Duration = Duration::from_mins(1);
 const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The files in which features keep the faults behind their findings.
-const FINDING_FILES: [(IncidentKind, &str); 2] = [
-    (IncidentKind::Job, "jobs.json.gz"),
-    (IncidentKind::Certificate, "certificates.json.gz"),
-];
+const FINDING_FILES: [(IncidentKind, &str); 2] =
+    [(IncidentKind::Job, "jobs.json.gz"), (IncidentKind::Certificate, "certificates.json.gz")];
 
 /// Publishes the incidents of the last run, and starts the thread.
 pub async fn start(
@@ -90,12 +88,8 @@ pub async fn start(
     storage: Option<&Path>,
     locale: Locale,
 ) -> io::Result<Worker> {
-    let folder = storage.map(|storage| {
-        live.incidents
-            .folder
-            .get_or_init(|| storage.join(archive::FOLDER))
-            .clone()
-    });
+    let folder = storage
+        .map(|storage| live.incidents.folder.get_or_init(|| storage.join(archive::FOLDER)).clone());
     let mut reading = match &folder {
         Some(folder) => IncidentReading::start(folder).await,
         None => IncidentReading::default(),
@@ -111,16 +105,13 @@ pub async fn start(
             driver.run(&stopped, reading);
         });
     }
-    Worker::with_duty(
-        "incidents",
-        Duty::Vital,
-        EXIT_TIMEOUT,
-        move |stopped| match wait_for_disk(&mut reading, &stopped).map(driver) {
+    Worker::with_duty("incidents", Duty::Vital, EXIT_TIMEOUT, move |stopped| {
+        match wait_for_disk(&mut reading, &stopped).map(driver) {
             Some(Ok(driver)) => driver.run(&stopped, reading),
             Some(Err(error)) => tracing::error!("cannot track incidents: {error}"),
             None => {}
-        },
-    )
+        }
+    })
 }
 
 /// Returns the incidents of the last run that are read in time; `None` if the monitor stops.
@@ -246,19 +237,14 @@ impl IncidentDriver {
         {
             return Role::Unable;
         }
-        self.cluster
-            .as_ref()
-            .map_or(Role::Alone, |cluster| cluster.role())
+        self.cluster.as_ref().map_or(Role::Alone, |cluster| cluster.role())
     }
 
     /// Reports a stored file whose read is late.
     fn report_unread_file(&self) {
         let file = self.folder.as_deref().and_then(unread::late_in);
         let fault = file.as_ref().map(|file| {
-            format!(
-                "the disk has not answered since the start: still reading {}",
-                file.display()
-            )
+            format!("the disk has not answered since the start: still reading {}", file.display())
         });
         let faults = self.live.extensions.board::<Faults>();
         faults.set(FaultSource::UnreadFile, fault);
@@ -275,11 +261,7 @@ impl IncidentDriver {
     fn step(&mut self) {
         // Before the fleet is read, which may be empty until the monitor is ready.
         let role = self.role();
-        let (board, now, time) = (
-            &self.live.incidents,
-            clock::monotonic(),
-            clock::unix_millis(),
-        );
+        let (board, now, time) = (&self.live.incidents, clock::monotonic(), clock::unix_millis());
         let fitness = &self.metrics.fitness;
         fitness.set_tracking(role != Role::Unable);
         let may_lose_reports = fitness.has(Unfit::LinkDown) || fitness.has(Unfit::ReceiveOverflow);
@@ -295,8 +277,7 @@ impl IncidentDriver {
         if role == Role::Unable && self.has_judged && self.cluster.is_some() {
             self.gray.isolated = Some(Instant::now());
         }
-        self.gray
-            .refresh(&self.live, &overview, &settings, Instant::now(), time);
+        self.gray.refresh(&self.live, &overview, &settings, Instant::now(), time);
         let changed = self.gray.take_changed();
         let mut view = LiveView::new(
             overview,
@@ -309,10 +290,7 @@ impl IncidentDriver {
         self.report_unread_file();
         // Before the findings are read, which lack the content of such a file.
         view.unread_kinds = self.unread_kinds();
-        view.has_older_peer = self
-            .cluster
-            .as_deref()
-            .is_some_and(ClusterView::has_older_peer);
+        view.has_older_peer = self.cluster.as_deref().is_some_and(ClusterView::has_older_peer);
         let interval = if view.fleet().is_large() {
             LARGE_FLEET_FULL_READ_INTERVAL
         } else {
@@ -351,10 +329,7 @@ impl IncidentDriver {
         }
         if role != Role::Alone {
             let outages = (role != Role::Unable).then(|| self.tracker.share());
-            self.live
-                .extensions
-                .board::<OutageBoard>()
-                .set(outages.unwrap_or_default());
+            self.live.extensions.board::<OutageBoard>().set(outages.unwrap_or_default());
         }
         board.publish(self.tracker.open(), changes.ended);
     }

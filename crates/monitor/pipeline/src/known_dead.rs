@@ -49,32 +49,22 @@ impl KnownDead {
     fn release(&mut self, live: &Live, now: Moment) {
         let windows = live.maintenance.current();
         let ids = windows.iter().filter(|window| window.is_until_up());
-        let ids = ids.map(|window| {
-            (
-                window.id.clone(),
-                *self.seen.get(&window.id).unwrap_or(&now),
-            )
-        });
+        let ids = ids.map(|window| (window.id.clone(), *self.seen.get(&window.id).unwrap_or(&now)));
         self.seen = ids.collect();
         if self.seen.is_empty() {
             return live.maintenance.set_worsened(Vec::new());
         }
         let overview = live.overview();
         let fleet = &overview.fleet;
-        let (paging, groups) = (
-            live.incidents.paging.load(),
-            LazyCell::new(|| working_groups(&overview)),
-        );
-        let (mut up, mut parked) = (
-            HashMap::<&str, HashSet<u64>>::new(),
-            BTreeMap::<_, Vec<_>>::new(),
-        );
+        let (paging, groups) =
+            (live.incidents.paging.load(), LazyCell::new(|| working_groups(&overview)));
+        let (mut up, mut parked) =
+            (HashMap::<&str, HashSet<u64>>::new(), BTreeMap::<_, Vec<_>>::new());
         for window in windows.iter().filter(|window| window.is_until_up()) {
             for &key in window.list.iter().flat_map(|list| &list.keys) {
                 // The old key of a host that has moved would hide an outage after it moves back.
-                let host = fleet
-                    .find_written_key(key)
-                    .or_else(|| fleet.find_key(paging.moved_to(key)?));
+                let host =
+                    fleet.find_written_key(key).or_else(|| fleet.find_key(paging.moved_to(key)?));
                 if host.map_or_else(
                     || groups.contains(&key),
                     |host| self.is_up(&overview, host, window, now),
@@ -86,8 +76,7 @@ impl KnownDead {
             }
         }
         parked.retain(|&(_, host), services| has_worsened(&overview, host, services));
-        live.maintenance
-            .set_worsened(parked.into_keys().map(|(key, _)| key).collect());
+        live.maintenance.set_worsened(parked.into_keys().map(|(key, _)| key).collect());
         if !up.is_empty() {
             live.maintenance.release(&up);
             let hosts: usize = up.values().map(HashSet::len).sum();
@@ -116,20 +105,14 @@ impl KnownDead {
             }
             None => (overview.is_wholly_up(host), overview.verdict(host)),
         };
-        let Some(class) = fleet
-            .target(host)
-            .filter(|_| is_up)
-            .map(|target| fleet.class_of(target))
+        let Some(class) = fleet.target(host).filter(|_| is_up).map(|target| fleet.class_of(target))
         else {
             return false;
         };
         // A verdict from before the window may only lag behind that of the monitor that added it.
         let lag = class.time_to_miss(class.policy.dead_after.max(2)) + SLACK;
         overview.time(verdict.since()) > window.since
-            || self
-                .seen
-                .get(&window.id)
-                .is_some_and(|&seen| now >= seen + lag)
+            || self.seen.get(&window.id).is_some_and(|&seen| now >= seen + lag)
     }
 }
 
@@ -148,11 +131,7 @@ fn has_worsened(overview: &Overview<'_>, host: TargetIndex, known_dead: &[&str])
 
 /// Returns the keys of the groups in which enough hosts are up.
 fn working_groups(overview: &Overview<'_>) -> HashSet<u64> {
-    let groups = overview
-        .fleet
-        .groups
-        .iter()
-        .zip(overview.targets_by_state());
+    let groups = overview.fleet.groups.iter().zip(overview.targets_by_state());
     let working = groups.filter(|(group, counts)| {
         counts[State::Up as usize] + counts[State::Overloaded as usize]
             >= group.min_up.map_or(1, |min| min.hosts.into())
@@ -183,19 +162,12 @@ mod tests {
             until_up: true,
         };
         let since = SystemTime::now() - Duration::from_secs(10);
-        assert!(
-            live.maintenance
-                .add_all(list.into_windows("a", "", since, None))
-        );
+        assert!(live.maintenance.add_all(list.into_windows("a", "", since, None)));
         (live, clock::monotonic())
     }
 
     fn listed(live: &Live) -> Vec<u32> {
-        let mut hosts: Vec<_> = live
-            .overview()
-            .known_dead()
-            .map(|(host, _)| host.0)
-            .collect();
+        let mut hosts: Vec<_> = live.overview().known_dead().map(|(host, _)| host.0).collect();
         hosts.sort_unstable();
         hosts
     }
@@ -209,12 +181,7 @@ mod tests {
             known_dead.release(&live, now);
             listed(&live)
         };
-        for state in [
-            State::Pending,
-            State::Unknown,
-            State::Critical,
-            State::Zombie,
-        ] {
+        for state in [State::Pending, State::Unknown, State::Critical, State::Zombie] {
             assert_eq!(after(3, state), [0, 1, 3, 4], "{state:?}");
         }
         assert_eq!(after(3, State::Up), [0, 1, 4]);
@@ -234,9 +201,7 @@ mod tests {
         for group in &mut moved.groups {
             group.name = format!("repair-{}", group.name).into();
         }
-        let keys = fleet
-            .iter()
-            .map(|(_, target)| (fleet.key_of(target), moved.key_of(target)));
+        let keys = fleet.iter().map(|(_, target)| (fleet.key_of(target), moved.key_of(target)));
         live.incidents
             .paging
             .store(heartprobe_incidents::PagingIndex::of_moves(keys.collect()).into());

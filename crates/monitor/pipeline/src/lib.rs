@@ -114,12 +114,7 @@ impl Monitor {
         let live = Arc::new(Live::new(table, targets, ping_options.paths));
         let counters = Arc::new(ReceiveCounters::default());
         let probers = ping_options.probers.max(1);
-        let mut ports = Ports {
-            first: [None; 2],
-            paths: ping_options.paths,
-            probers,
-            beats: None,
-        };
+        let mut ports = Ports { first: [None; 2], paths: ping_options.paths, probers, beats: None };
         let mut engines = if let Some(SimulatedEngines(open)) = simulation::device() {
             ProberEngines::Simulated(open(live.observed.clone()))
         } else {
@@ -225,19 +220,12 @@ impl Monitor {
         )?;
         let share = cluster.share();
         let (metrics, live) = (&self.metrics, self.live.clone());
-        let (view, candidacy) = ClusterView::start(
-            membership,
-            cluster.members(),
-            metrics,
-            live,
-            self.reports.clone(),
-        )?;
+        let (view, candidacy) =
+            ClusterView::start(membership, cluster.members(), metrics, live, self.reports.clone())?;
         cluster.follow_leader(candidacy.leadership());
         self.cluster = Some((view.into(), candidacy));
         // The task that waits for its end reports it.
-        let _ = self
-            .reports
-            .send(PublisherMessage::Cluster(Box::new(cluster)));
+        let _ = self.reports.send(PublisherMessage::Cluster(Box::new(cluster)));
         Ok(share)
     }
 
@@ -250,19 +238,11 @@ impl Monitor {
         storage: Option<&Path>,
         locale: Locale,
     ) -> anyhow::Result<()> {
-        let pages = self
-            .live
-            .extensions
-            .board::<heartprobe_cluster::page_urls::PageUrls>();
+        let pages = self.live.extensions.board::<heartprobe_cluster::page_urls::PageUrls>();
         pages.set_own(&locale.url);
         let cluster = self.cluster.as_ref().map(|(view, _)| view.clone());
-        let started = incidents::start(
-            self.live.clone(),
-            self.metrics.clone(),
-            cluster,
-            storage,
-            locale,
-        );
+        let started =
+            incidents::start(self.live.clone(), self.metrics.clone(), cluster, storage, locale);
         self.incidents = Some(started.await.context("starting the thread of incidents")?);
         Ok(())
     }
@@ -313,15 +293,9 @@ impl Monitor {
         beat_options: BeatOptions,
         cpu: Option<u32>,
     ) -> anyhow::Result<()> {
-        engines.handle(
-            EngineCommand::TrafficClass(self.traffic_class),
-            &self.metrics,
-        )?;
+        engines.handle(EngineCommand::TrafficClass(self.traffic_class), &self.metrics)?;
         let number = self.probers.len() as u8;
-        let share = ProberShare {
-            prober: number,
-            of: self.settings.ports.probers,
-        };
+        let share = ProberShare { prober: number, of: self.settings.ports.probers };
         let mut prober = Prober::new(
             self.live.observed.clone(),
             self.metrics.clone(),
@@ -383,10 +357,7 @@ impl Monitor {
     /// Signs with the first key from now on, and accepts both.
     pub fn set_keys(&self, keys: [Key; 2]) {
         self.command(|| ProberCommand::Engines(EngineCommand::Keys(keys)));
-        let settings = Settings {
-            keys,
-            ..self.settings
-        };
+        let settings = Settings { keys, ..self.settings };
         self.mtu.send(settings);
         if let Some(tracer) = &self.tracer {
             tracer.send(settings);

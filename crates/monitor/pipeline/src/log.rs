@@ -135,14 +135,7 @@ impl ChangeLog {
 }
 
 fn log_change(event: &Event) {
-    let Event {
-        subject,
-        from: Some(from),
-        to: Some(to),
-        cause,
-        ..
-    } = event
-    else {
+    let Event { subject, from: Some(from), to: Some(to), cause, .. } = event else {
         return;
     };
     if from == to {
@@ -193,10 +186,7 @@ mod tests {
                 sequence: 0,
                 at: Moment(0),
                 time: 0,
-                subject: Subject::Target(TargetId {
-                    group: "web".into(),
-                    target: "a".into(),
-                }),
+                subject: Subject::Target(TargetId { group: "web".into(), target: "a".into() }),
                 labels: Default::default(),
                 from,
                 to: Some(to),
@@ -244,11 +234,7 @@ mod tests {
             publish_changes(&live, 1, Some(State::Dead), State::Unknown);
             publish_with_cause(&live, 1, Some(State::Up), State::Unknown, &behind);
             assert_eq!((log.log_new(), log.unknown.lines), ((3, 0), LINES));
-            let more = if check == UNKNOWN_CHECKS {
-                60 * check - LINES
-            } else {
-                0
-            };
+            let more = if check == UNKNOWN_CHECKS { 60 * check - LINES } else { 0 };
             assert_eq!(log.unknown.end_check(), more);
         }
         assert_eq!(log.unknown.lines, 0);

@@ -101,10 +101,7 @@ impl Checks {
         }
         let mut left = PINGS_PER_TICK;
         while left > 0 {
-            let is_due = self
-                .timeouts
-                .peek()
-                .is_some_and(|Reverse((end, _))| *end <= now);
+            let is_due = self.timeouts.peek().is_some_and(|Reverse((end, _))| *end <= now);
             let next = if is_due && let Some(Reverse((_, target))) = self.timeouts.pop() {
                 self.advance(fleet, target).map(|trial| (target, trial))
             } else if let Some(target) = self.waiting.pop_front() {
@@ -149,15 +146,9 @@ impl Checks {
     }
 
     fn begin(&self, fleet: &Fleet, target: TargetIndex) -> Option<Trial> {
-        let subject = self
-            .subject(fleet, target)
-            .filter(|_| !self.trials.contains_key(&target))?;
+        let subject = self.subject(fleet, target).filter(|_| !self.trials.contains_key(&target))?;
         let known = self.live.observed.quality.mtu(target).limit();
-        Some(Trial {
-            search: MtuSearch::new(subject.1, known),
-            subject,
-            is_answered: false,
-        })
+        Some(Trial { search: MtuSearch::new(subject.1, known), subject, is_answered: false })
     }
 
     /// Judges the ping of a target at its timeout. Returns its search if that goes on.
@@ -187,13 +178,9 @@ impl Checks {
         };
         let ((to, _), size) = (trial.subject, trial.search.size());
         let probe = class.probe.datagram().unwrap_or_default();
-        match self
-            .pings
-            .send(target, probe, (to, &class.egress), size, &self.settings)
-        {
+        match self.pings.send(target, probe, (to, &class.egress), size, &self.settings) {
             Ok(()) => {
-                self.timeouts
-                    .push(Reverse((now + class.timeout.as_nanos() as u64, target)));
+                self.timeouts.push(Reverse((now + class.timeout.as_nanos() as u64, target)));
                 self.trials.insert(target, trial);
             }
             Err(error) if self.log_limit.count((), now).is_some() => {

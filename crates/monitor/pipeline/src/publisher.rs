@@ -143,11 +143,7 @@ impl Publisher {
         loop {
             self.live.observed.probers.turn_publisher();
             maintenance.publish(&self.live);
-            let patience = if self.shared.is_due() {
-                Duration::ZERO
-            } else {
-                TURN_INTERVAL
-            };
+            let patience = if self.shared.is_due() { Duration::ZERO } else { TURN_INTERVAL };
             match threads::receive(messages, patience) {
                 Ok(PublisherMessage::UnwellBefore(unwell)) => self.last_run.set_unwell(unwell),
                 Ok(PublisherMessage::Continued(targets)) => self.last_run.continued = targets,
@@ -200,13 +196,7 @@ impl Publisher {
                 Report::Fleet(fleet)
                     if Arc::ptr_eq(&fleet, &self.fleet) || fleet.version < self.fleet.version => {}
                 Report::Fleet(fleet) => self.set_fleet(fleet, clock::monotonic()),
-                Report::Opinion {
-                    target,
-                    service,
-                    state,
-                    cause,
-                    at,
-                } => {
+                Report::Opinion { target, service, state, cause, at } => {
                     let number =
                         service.map_or(TargetOrService::Target(target), TargetOrService::Service);
                     if let Some(service) = service {
@@ -256,11 +246,7 @@ impl Publisher {
                         );
                     }
                 }
-                Report::Note {
-                    service,
-                    message,
-                    at,
-                } => self.receive_note(service, &message, at),
+                Report::Note { service, message, at } => self.receive_note(service, &message, at),
                 Report::Beat { to, beat } => {
                     if let Some(cluster) = &self.cluster {
                         cluster.tell_beat(to, beat);
@@ -275,10 +261,7 @@ impl Publisher {
     fn prefetch(&self, reports: &[Report]) {
         let published = &self.live.published;
         for report in reports {
-            if let &Report::Opinion {
-                target, service, ..
-            } = report
-            {
+            if let &Report::Opinion { target, service, .. } = report {
                 let class = self.fleet.target(target).map(|target| target.class);
                 black_box((class, published.verdicts.get(target)));
                 if let Some(service) = service {
@@ -323,13 +306,7 @@ impl Publisher {
     fn is_no_longer_zombie(&self, target: TargetIndex) -> bool {
         let own = |cluster: &ClusterVerdicts| cluster.own_opinion(target.0);
         self.cluster.as_deref().map(own) == Some(State::Zombie)
-            && self
-                .live
-                .observed
-                .target_states
-                .opinion(target)
-                .state
-                .is_up()
+            && self.live.observed.target_states.opinion(target).state.is_up()
             && self.lost_service(target).is_none()
     }
 
@@ -341,10 +318,7 @@ impl Publisher {
     /// Publishes a verdict that was made at `at`, if it is a new one.
     fn judge(&mut self, number: TargetOrService, state: State, cause: Cause, at: Moment) {
         // One that was removed may be probed for a moment yet.
-        let Some(&Class {
-            group, flapping, ..
-        }) = self.class_of(number)
-        else {
+        let Some(&Class { group, flapping, .. }) = self.class_of(number) else {
             return;
         };
         let before = self.state(number);
@@ -369,10 +343,7 @@ impl Publisher {
                 .target_index(&self.fleet)
                 .is_some_and(|target| !self.live.last_maintenance.load().contains_key(&target));
         let states = [
-            Some(
-                self.last_run
-                    .state_before(|| number.subject(&self.fleet), [before, state]),
-            ),
+            Some(self.last_run.state_before(|| number.subject(&self.fleet), [before, state])),
             Some(state),
         ];
         self.publish_event(&self.fleet, number, states, cause, at);
@@ -410,10 +381,9 @@ impl Publisher {
         at: Moment,
     ) {
         if let Some(event) = self.event(fleet, number, states, cause, at) {
-            self.live.events.publish(Event {
-                is_flapping: self.damping.is_flapping(number),
-                ..event
-            });
+            self.live
+                .events
+                .publish(Event { is_flapping: self.damping.is_flapping(number), ..event });
         }
     }
 

@@ -17,8 +17,7 @@ impl Monitor {
     /// gone.
     pub async fn set_transmitters(&self, transmitters: Vec<Transmitter>) {
         let mut transmitters = transmitters.into_iter();
-        self.ask(|_, done| EngineCommand::Transmit(transmitters.next(), done))
-            .await;
+        self.ask(|_, done| EngineCommand::Transmit(transmitters.next(), done)).await;
     }
 
     /// Has each prober, by its number, send through these AF_XDP queues. Returns when no prober holds another queue.
@@ -27,8 +26,7 @@ impl Monitor {
         hops: &Arc<HopTable>,
         queues: impl Fn(usize) -> Vec<TransmitQueue>,
     ) {
-        self.ask(|prober, done| EngineCommand::Queues(hops.clone(), queues(prober), done))
-            .await;
+        self.ask(|prober, done| EngineCommand::Queues(hops.clone(), queues(prober), done)).await;
     }
 
     /// Has the kernel send by this interface, which has this Ethernet address, if it can. Its driver may send only from the CPUs
@@ -42,12 +40,8 @@ impl Monitor {
         mac: [u8; 6],
         cpu_limit: Option<u32>,
     ) -> Result<(), TransmitError> {
-        let answers = self.ask(|_, answer| EngineCommand::Open {
-            interface,
-            mac,
-            cpu_limit,
-            answer,
-        });
+        let answers =
+            self.ask(|_, answer| EngineCommand::Open { interface, mac, cpu_limit, answer });
         let mut answers = answers.await.into_iter();
         answers.try_for_each(|answer| answer.unwrap_or(Err(TransmitError::Ended)))
     }

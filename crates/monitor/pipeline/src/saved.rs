@@ -61,9 +61,7 @@ impl SavedState {
         // Fails only if the publisher has stopped, which `Monitor::has_ended` reports.
         let _ = monitor
             .reports
-            .send(PublisherMessage::UnwellBefore(std::mem::take(
-                &mut self.history.unwell,
-            )));
+            .send(PublisherMessage::UnwellBefore(std::mem::take(&mut self.history.unwell)));
         if let Some(verdicts) = &self.verdicts {
             verdicts.restore_mass_failures(live);
         }
@@ -80,10 +78,8 @@ impl SavedState {
         if let Some(is_known) = self.restore_targets(live, fleet, &|_| true) {
             let new = fleet.iter().filter(|(index, _)| !is_known[index.get()]);
             // It is set only here.
-            let _ = live
-                .last_run
-                .new_targets
-                .set(new.map(|(_, target)| fleet.id_of(target)).collect());
+            let _ =
+                live.last_run.new_targets.set(new.map(|(_, target)| fleet.id_of(target)).collect());
         }
     }
 

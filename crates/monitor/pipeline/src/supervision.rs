@@ -31,33 +31,22 @@ impl Supervision {
     pub fn check(&mut self, live: &Live, metrics: &MonitorMetrics) -> anyhow::Result<()> {
         supervisor::progress();
         let now = Instant::now();
-        if self
-            .checked
-            .is_some_and(|checked| now - checked < CHECK_INTERVAL)
-        {
+        if self.checked.is_some_and(|checked| now - checked < CHECK_INTERVAL) {
             return Ok(());
         }
         self.checked = Some(now);
-        let mut confirmed = std::mem::replace(
-            &mut self.suspected,
-            supervisor::failures(clock::monotonic()),
-        );
+        let mut confirmed =
+            std::mem::replace(&mut self.suspected, supervisor::failures(clock::monotonic()));
         confirmed.retain(|failure| self.suspected.contains(failure));
         for failure in confirmed.iter().filter(|new| !self.confirmed.contains(new)) {
-            anyhow::ensure!(
-                failure.duty != Duty::Vital || !failure.has_panicked,
-                "{failure}"
-            );
+            anyhow::ensure!(failure.duty != Duty::Vital || !failure.has_panicked, "{failure}");
             tracing::error!("{failure}; unless a disk or server hangs, restart the monitor");
         }
         self.confirmed = confirmed;
 
         let are_verdicts_stale = live.observed.probers.stall(now).is_some();
         let is_stalled = are_verdicts_stale && self.were_verdicts_stale
-            || self
-                .confirmed
-                .iter()
-                .any(|failure| failure.duty == Duty::Vital);
+            || self.confirmed.iter().any(|failure| failure.duty == Duty::Vital);
         self.were_verdicts_stale = are_verdicts_stale;
         metrics.fitness.set_stalled(is_stalled);
         Ok(())

@@ -120,8 +120,7 @@ impl Suspects {
         if self.is_counted
             && let Some(location) = self.surroundings.locate(fleet, target)
         {
-            self.failures
-                .change(target, location, [reach(live, target), to], now);
+            self.failures.change(target, location, [reach(live, target), to], now);
             self.has_died |= state == State::Dead;
         }
         self.now = now;
@@ -152,9 +151,7 @@ impl Suspects {
             let suspect = &self.failures.suspects()[index];
             // The sentence names no groups.
             let silent = vec![(String::new(), suspect.silent.values().sum())];
-            describe(suspect, silent, &self.surroundings.network, fleet)
-                .to_string()
-                .into()
+            describe(suspect, silent, &self.surroundings.network, fleet).to_string().into()
         });
         Some(sentence.clone())
     }
@@ -206,11 +203,7 @@ impl Suspects {
         let failures = Arc::new(failures.collect::<Vec<_>>());
         let before = live.published.mass_failures.swap(failures.clone());
         for failure in only_in(&failures, &before) {
-            tracing::warn!(
-                scope = failure.scope.name(),
-                name = failure.name,
-                "{failure}"
-            );
+            tracing::warn!(scope = failure.scope.name(), name = failure.name, "{failure}");
         }
         for ended in only_in(&before, &failures) {
             let (scope, name) = (ended.scope.name(), &ended.name);
@@ -264,10 +257,9 @@ fn name(part: SharedPart, network: &Network, fleet: &Fleet) -> (FailureScope, St
     let interface = |index| network.link(index).map_or("", |link| &link.name);
     match part {
         SharedPart::Interface(index) => (FailureScope::Interface, interface(index).to_owned()),
-        SharedPart::Gateway(index, at) => (
-            FailureScope::Gateway,
-            format!("{at} ({})", interface(index)),
-        ),
+        SharedPart::Gateway(index, at) => {
+            (FailureScope::Gateway, format!("{at} ({})", interface(index)))
+        }
         SharedPart::Group(number) => (FailureScope::Group, group(number, fleet)),
     }
 }
@@ -279,21 +271,12 @@ fn describe(
     fleet: &Fleet,
 ) -> MassFailure {
     let (scope, name) = name(suspect.part, network, fleet);
-    MassFailure {
-        scope,
-        name,
-        hosts: suspect.hosts,
-        silent,
-        since: suspect.since,
-    }
+    MassFailure { scope, name, hosts: suspect.hosts, silent, since: suspect.since }
 }
 
 /// Returns when each failure was noticed, by its scope and name.
 fn by_name(failures: &[MassFailure]) -> HashMap<(&str, &str), Moment> {
-    failures
-        .iter()
-        .map(|one| ((one.scope.name(), &*one.name), one.since))
-        .collect()
+    failures.iter().map(|one| ((one.scope.name(), &*one.name), one.since)).collect()
 }
 
 /// Returns the failures that are among `these` and not among `others`.
@@ -302,9 +285,7 @@ fn only_in<'a>(
     others: &'a [MassFailure],
 ) -> impl Iterator<Item = &'a MassFailure> {
     let others = by_name(others);
-    these
-        .iter()
-        .filter(move |one| !others.contains_key(&(one.scope.name(), &*one.name)))
+    these.iter().filter(move |one| !others.contains_key(&(one.scope.name(), &*one.name)))
 }
 
 fn group(number: u32, fleet: &Fleet) -> String {

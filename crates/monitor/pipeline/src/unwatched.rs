@@ -49,11 +49,7 @@ struct Memory {
 
 impl Unwatched {
     pub fn new(metrics: Arc<MonitorMetrics>, cluster: Option<Arc<ClusterView>>) -> Self {
-        Self {
-            cluster,
-            metrics,
-            memory: RefCell::default(),
-        }
+        Self { cluster, metrics, memory: RefCell::default() }
     }
 
     pub fn is_unfit(&self) -> bool {
@@ -122,12 +118,7 @@ fn keep_restored(
         {
             findings.push(Finding {
                 is_explained: true,
-                ..Finding::unwatched(
-                    id,
-                    headline.severity,
-                    headline.cause.clone(),
-                    headline.since,
-                )
+                ..Finding::unwatched(id, headline.severity, headline.cause.clone(), headline.since)
             });
         }
     }

@@ -96,16 +96,12 @@ pub(super) fn router() -> Router<Arc<WebState>> {
 
 /// Gives a feature's paths what all paths of the API have: compression, entity tags, and errors as problem details.
 pub fn reading(paths: Router<Arc<WebState>>) -> Router<Arc<WebState>> {
-    paths
-        .route_layer(from_fn(represent))
-        .layer(map_response(as_problem))
+    paths.route_layer(from_fn(represent)).layer(map_response(as_problem))
 }
 
 /// The same for paths whose answers take long, which are computed on another thread.
 pub fn searching(paths: Router<Arc<WebState>>) -> Router<Arc<WebState>> {
-    let paths = paths
-        .route_layer(from_fn(represent))
-        .route_layer(from_fn(search));
+    let paths = paths.route_layer(from_fn(represent)).route_layer(from_fn(search));
     paths.layer(map_response(as_problem))
 }
 
@@ -181,17 +177,13 @@ pub async fn read_history<T: Send + 'static>(
     };
     let read = async {
         // A disk that hangs shows in the read.
-        let _ = timeout(
-            HISTORY_START_TIMEOUT,
-            history_start(&shared.web.exporter.live),
-        )
-        .await;
+        let _ = timeout(HISTORY_START_TIMEOUT, history_start(&shared.web.exporter.live)).await;
         threads::run_at_low_priority(&HISTORY_READERS, move || read(&folder)).await
     };
     match timeout(DISK_TIMEOUT, read).await {
-        Ok(read) => read
-            .flatten()
-            .map_err(|error| unavailable(format!("cannot read the history: {error}"))),
+        Ok(read) => {
+            read.flatten().map_err(|error| unavailable(format!("cannot read the history: {error}")))
+        }
         Err(_) => Err(unavailable(format!(
             "reading the history takes more than {} s: ask for a shorter period, or check the monitor's disk and CPU load",
             DISK_TIMEOUT.as_secs()
@@ -225,9 +217,7 @@ mod tests {
             end.send(found.count()).unwrap();
             async {}
         };
-        let router = Router::new()
-            .route("/", get(endless))
-            .route_layer(from_fn(search));
+        let router = Router::new().route("/", get(endless)).route_layer(from_fn(search));
         let answered = TowerToHyperService::new(router).call(Request::new(Body::empty()));
         tokio::select! {
             _ = answered => panic!("it has ended by itself"),
@@ -245,9 +235,7 @@ mod tests {
             async move { told.unwrap() }
         };
         let slow = Arc::new(slow);
-        let router = Router::new()
-            .route("/", get(move || slow()))
-            .route_layer(from_fn(search));
+        let router = Router::new().route("/", get(move || slow())).route_layer(from_fn(search));
         let answered = TowerToHyperService::new(router).call(Request::new(Body::empty()));
         // Both are on the only thread of this event loop.
         let (answer, told) = tokio::join!(answered, async { go_on.send("found") });

@@ -54,10 +54,7 @@ async fn of_target(
 ) -> Response {
     let overview = shared.web.exporter.live.overview();
     respond(&file, |name| {
-        let id = TargetId {
-            group: group.into(),
-            target: name.into(),
-        };
+        let id = TargetId { group: group.into(), target: name.into() };
         let target = overview.fleet.find_written(&id)?;
         let state = overview.verdict(target).state();
         Some(if overview.maintenance.contains_key(&target) {
@@ -100,11 +97,7 @@ fn respond(file: &str, message: impl FnOnce(&str) -> Option<Message>) -> Respons
         return (StatusCode::NOT_FOUND, "badges end with .svg\n").into_response();
     };
     let found = message(name);
-    let status = if found.is_some() {
-        StatusCode::OK
-    } else {
-        StatusCode::NOT_FOUND
-    };
+    let status = if found.is_some() { StatusCode::OK } else { StatusCode::NOT_FOUND };
     let (text, colour) = found.unwrap_or_else(|| ("not found".to_owned(), GREY));
     let headers = [
         (header::CONTENT_TYPE, "image/svg+xml"),

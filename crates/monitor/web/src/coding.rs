@@ -28,11 +28,7 @@ impl Coding {
             }
         }
         let gzip = gzip.or(any).unwrap_or(0.0);
-        if gzip > 0.0 && gzip >= identity.unwrap_or(0.0) {
-            Self::Gzip
-        } else {
-            Self::Identity
-        }
+        if gzip > 0.0 && gzip >= identity.unwrap_or(0.0) { Self::Gzip } else { Self::Identity }
     }
 }
 

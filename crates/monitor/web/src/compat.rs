@@ -56,36 +56,23 @@ mod tests {
     #[test]
     fn only_older_commands_get_stand_ins() {
         let server = Server::start(sample());
-        let kinds = [
-            IncidentKind::Down,
-            IncidentKind::Certificate,
-            IncidentKind::Unwatched,
-        ];
+        let kinds = [IncidentKind::Down, IncidentKind::Certificate, IncidentKind::Unwatched];
         let open = kinds.map(|kind| {
             let mut incident = incident(kind.name());
             incident.headline.kind = kind;
             incident.headline.labels.insert("scope".into(), "a".into());
             incident.into()
         });
-        server
-            .exporter
-            .live
-            .incidents
-            .publish(open.into(), Vec::new());
+        server.exporter.live.incidents.publish(open.into(), Vec::new());
         for (client, expected) in [
             ("heartprobe/0.2.0", ["down", "job", "job"]),
             ("heartprobe/0.3.0", ["down", "certificate", "job"]),
-            (
-                "heartprobe/0.3.0\r\nAccept: application/json",
-                kinds.map(IncidentKind::name),
-            ),
+            ("heartprobe/0.3.0\r\nAccept: application/json", kinds.map(IncidentKind::name)),
             ("curl/8", kinds.map(IncidentKind::name)),
         ] {
             for path in ["summary", "incidents"] {
-                let answer = server.ask(
-                    &format!("GET /api/v1/{path}"),
-                    &format!("User-Agent: {client}\r\n"),
-                );
+                let answer = server
+                    .ask(&format!("GET /api/v1/{path}"), &format!("User-Agent: {client}\r\n"));
                 let answer: Value = serde_json::from_slice(&answer.body).unwrap();
                 let incidents = &answer["incidents"];
                 assert_eq!([0, 1, 2].map(|at| &incidents[at]["kind"]), expected);

@@ -88,10 +88,7 @@ pub struct Routes {
 
 impl From<Router<Arc<WebState>>> for Routes {
     fn from(router: Router<Arc<WebState>>) -> Self {
-        Self {
-            router,
-            views: Vec::new(),
-        }
+        Self { router, views: Vec::new() }
     }
 }
 
@@ -111,9 +108,7 @@ pub fn serve_start<F: Future<Output = ()>>(
     let again = [(header::REFRESH, "2")];
     let text = "heartprobe is starting\n";
     let starting = (StatusCode::SERVICE_UNAVAILABLE, again, text);
-    let router = Router::new()
-        .route("/-/healthy", get(HEALTHY))
-        .fallback(starting);
+    let router = Router::new().route("/-/healthy", get(HEALTHY)).fallback(starting);
     Ok(server::serve(shared, access, router, started))
 }
 
@@ -224,10 +219,7 @@ async fn ready(State(shared): State<Arc<WebState>>) -> (StatusCode, String) {
     if !live.observed.probers.is_ready() {
         (StatusCode::SERVICE_UNAVAILABLE, format!("{not_ready}\n"))
     } else if let Some(list) = fleet.awaited_list() {
-        (
-            StatusCode::SERVICE_UNAVAILABLE,
-            format!("{not_ready}: {list}\n"),
-        )
+        (StatusCode::SERVICE_UNAVAILABLE, format!("{not_ready}: {list}\n"))
     } else if let Some(list) = fleet.unread.first() {
         (StatusCode::OK, format!("heartprobe is ready, but {list}\n"))
     } else {

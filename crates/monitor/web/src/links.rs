@@ -19,16 +19,11 @@ impl FromStr for ExternalLink {
     /// Reads `NAME=URL`.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (name, url) = text.split_once('=').ok_or("expected NAME=URL")?;
-        let is_web = ["https://", "http://"]
-            .iter()
-            .any(|scheme| url.starts_with(scheme));
+        let is_web = ["https://", "http://"].iter().any(|scheme| url.starts_with(scheme));
         if name.is_empty() || !is_web {
             return Err("expected NAME=URL, with a URL that begins with https:// or http://");
         }
-        Ok(Self {
-            name: name.to_owned(),
-            url: url.to_owned(),
-        })
+        Ok(Self { name: name.to_owned(), url: url.to_owned() })
     }
 }
 
@@ -39,15 +34,10 @@ mod tests {
     #[test]
     fn only_links_to_web_pages_are_accepted() {
         let link: ExternalLink = "Silence=https://a.example.org/?b={group}".parse().unwrap();
-        assert_eq!(
-            (&*link.name, &*link.url),
-            ("Silence", "https://a.example.org/?b={group}")
-        );
-        for wrong in [
-            "https://a.example.org/",
-            "=https://a.example.org/",
-            "Run=javascript:alert(1)",
-        ] {
+        assert_eq!((&*link.name, &*link.url), ("Silence", "https://a.example.org/?b={group}"));
+        for wrong in
+            ["https://a.example.org/", "=https://a.example.org/", "Run=javascript:alert(1)"]
+        {
             assert!(wrong.parse::<ExternalLink>().is_err(), "{wrong}");
         }
     }

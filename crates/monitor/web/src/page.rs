@@ -24,9 +24,7 @@ use super::representation::represent;
 /// known by its digest.
 static POLICY: LazyLock<String> = LazyLock::new(|| {
     let script = INDEX.split_once("<script>").map_or("", |(_, rest)| rest);
-    let script = script
-        .split_once("</script>")
-        .map_or("", |(script, _)| script);
+    let script = script.split_once("</script>").map_or("", |(script, _)| script);
     let digest = BASE64_STANDARD.encode(digest(&SHA256, script.as_bytes()));
     format!(
         "default-src 'none'; script-src 'self' 'sha256-{digest}'; style-src 'self'; img-src 'self'; connect-src 'self'; \
@@ -128,30 +126,17 @@ struct Page {
 impl Page {
     fn new(views: &[View]) -> Self {
         let files = FILES.iter().chain(views.iter().flat_map(|view| view.files));
-        let mut files: HashMap<_, _> = files
-            .map(|&(name, content)| (name, content.into()))
-            .collect();
+        let mut files: HashMap<_, _> =
+            files.map(|&(name, content)| (name, content.into())).collect();
         let (mut tabs, mut exports) = (String::new(), String::new());
-        for View {
-            name,
-            title,
-            is_optional,
-            ..
-        } in views
-        {
+        for View { name, title, is_optional, .. } in views {
             let hidden = if *is_optional { " hidden" } else { "" };
             // Writing to a string does not fail.
-            let _ = write!(
-                tabs,
-                r#"<a href="{name}" data-page="{name}"{hidden}>{title}</a> "#
-            );
+            let _ = write!(tabs, r#"<a href="{name}" data-page="{name}"{hidden}>{title}</a> "#);
             let _ = writeln!(exports, "export * as {name} from './{name}.js';");
         }
         files.insert("features.js", exports.into());
-        Self {
-            index: INDEX.replace("FEATURES", &tabs),
-            files,
-        }
+        Self { index: INDEX.replace("FEATURES", &tabs), files }
     }
 
     /// Returns the page for a view. Its links begin at `root`: it also works behind a proxy that puts it into a folder.
@@ -187,9 +172,7 @@ pub(super) fn router<S: Clone + Send + Sync + 'static>(views: &[View]) -> Router
     for view in own.into_iter().chain(views.iter().map(|view| view.name)) {
         router = router.route(&format!("/{view}"), index(view, "./"));
     }
-    router
-        .route_layer(from_fn(represent))
-        .with_state(Page::new(views).into())
+    router.route_layer(from_fn(represent)).with_state(Page::new(views).into())
 }
 
 #[cfg(test)]

@@ -44,22 +44,14 @@ impl Representation {
         // Clients may keep the answer, and ask each time whether it is still right.
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"));
         headers.insert(header::VARY, HeaderValue::from_static("accept-encoding"));
-        Self {
-            headers,
-            tag,
-            plain,
-            gzipped: OnceLock::new(),
-        }
+        Self { headers, tag, plain, gzipped: OnceLock::new() }
     }
 
     /// Creates it for a document in JSON.
     pub fn json(document: &impl Serialize) -> Result<Self, Problem> {
         let content = serde_json::to_vec(document)
             .map_err(|error| Problem(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
-        let kind = (
-            header::CONTENT_TYPE,
-            HeaderValue::from_static("application/json"),
-        );
+        let kind = (header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
         Ok(Self::new(HeaderMap::from_iter([kind]), content.into()))
     }
 

@@ -76,10 +76,7 @@ pub fn body(
             threads::lower_priority();
         }
         let written = write(&exporter, part, coding, client);
-        if written
-            .as_ref()
-            .is_err_and(|error| error.kind() == io::ErrorKind::TimedOut)
-        {
+        if written.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::TimedOut) {
             let longest = SCRAPE_TIMEOUT.as_secs();
             tracing::warn!("ended a scrape that the client did not read within {longest} s");
         }
@@ -187,13 +184,7 @@ mod tests {
         let (sender, mut chunks) = mpsc::channel(1);
         let (stopping, stopped) = watch::channel(false);
         let place = Arc::new(Semaphore::new(1)).try_acquire_owned().ok();
-        let mut client = Chunks {
-            sender,
-            place,
-            stopped,
-            runtime: Handle::current(),
-            until,
-        };
+        let mut client = Chunks { sender, place, stopped, runtime: Handle::current(), until };
         let writer = tokio::task::spawn_blocking(move || {
             client.write_all(b"one")?;
             client.write(b"two")
@@ -211,10 +202,7 @@ mod tests {
         let kind = |written: io::Result<usize>| written.map_err(|error| error.kind());
         let soon = Instant::now() + Duration::from_millis(50);
         let later = Instant::now() + SCRAPE_TIMEOUT;
-        assert_eq!(
-            kind(second(soon, false, false).await),
-            Err(io::ErrorKind::TimedOut)
-        );
+        assert_eq!(kind(second(soon, false, false).await), Err(io::ErrorKind::TimedOut));
         let stopped = Err(io::ErrorKind::ConnectionAborted);
         assert_eq!(kind(second(later, true, false).await), stopped);
         assert_eq!(kind(second(later, false, true).await), Ok(3));

@@ -61,27 +61,13 @@ impl Server {
             serve(listener, web, async { drop(stopped.await) }).await;
             let _ = end.send(());
         });
-        Self {
-            address,
-            exporter,
-            reloads,
-            access,
-            stop: Some(stop),
-            ended,
-            runtime,
-        }
+        Self { address, exporter, reloads, access, stop: Some(stop), ended, runtime }
     }
 
     pub fn request(&self, line: &str, headers: &str) -> BufReader<TcpStream> {
         let mut client = TcpStream::connect(self.address).unwrap();
-        client
-            .set_read_timeout(Some(Duration::from_secs(20)))
-            .unwrap();
-        write!(
-            client,
-            "{line} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n{headers}\r\n"
-        )
-        .unwrap();
+        client.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+        write!(client, "{line} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n{headers}\r\n").unwrap();
         BufReader::new(client)
     }
 
@@ -133,11 +119,7 @@ impl WebAnswer {
         } else {
             client.read_to_end(&mut body)?;
         }
-        Ok(Self {
-            status,
-            headers,
-            body,
-        })
+        Ok(Self { status, headers, body })
     }
 
     pub fn text(&self) -> &str {
@@ -147,16 +129,9 @@ impl WebAnswer {
 
 /// Returns the groups `web` and `db`. Both have a `db-1`, which is dead in `db`; only `web` has a `web-1`.
 pub fn groups() -> Exporter {
-    let group = |name: &str| Group {
-        name: name.into(),
-        labels: [].into(),
-        gone: false,
-        min_up: None,
-    };
-    let class = |group| Class {
-        group,
-        ..Class::default()
-    };
+    let group =
+        |name: &str| Group { name: name.into(), labels: [].into(), gone: false, min_up: None };
+    let class = |group| Class { group, ..Class::default() };
     let target = |name: &str, class| Target {
         name: Name::Given(name.into()),
         class: probe_common::index::ClassIndex(class),
@@ -172,11 +147,7 @@ pub fn groups() -> Exporter {
     }));
     let dead = Verdict::new(State::Dead, &Cause::Missed(3), Moment(0));
     live.published.verdicts.set(TargetIndex(2), dead);
-    Exporter {
-        live: Arc::new(live),
-        metrics: Arc::default(),
-        sources: Vec::new(),
-    }
+    Exporter { live: Arc::new(live), metrics: Arc::default(), sources: Vec::new() }
 }
 
 /// Returns a fleet whose hosts have one label each, and are named by their numbers.
@@ -192,15 +163,9 @@ pub fn labelled(labels: impl Iterator<Item = (&'static str, String)>) -> Exporte
     let targets: Vec<_> = targets.collect();
     let table = Table::in_memory(targets.len() as u32).unwrap();
     let live = Live::new(Arc::new(table), targets.len(), 1);
-    live.fleet.store(Arc::new(Fleet {
-        labels: sets.into_sets(),
-        ..Fleet::of_group("web", targets)
-    }));
-    Exporter {
-        live: Arc::new(live),
-        metrics: Arc::default(),
-        sources: Vec::new(),
-    }
+    live.fleet
+        .store(Arc::new(Fleet { labels: sets.into_sets(), ..Fleet::of_group("web", targets) }));
+    Exporter { live: Arc::new(live), metrics: Arc::default(), sources: Vec::new() }
 }
 
 pub fn select(server: &Server, route: &str, selector: &str) -> WebAnswer {

@@ -71,11 +71,7 @@ fn large() -> Exporter {
         address: Some((Ipv4Addr::from_bits(0xc612_0000 + number), 4862).into()),
         ..Target::default()
     };
-    let live = Live::new(
-        Arc::new(Table::in_memory(TARGETS).unwrap()),
-        TARGETS as usize,
-        1,
-    );
+    let live = Live::new(Arc::new(Table::in_memory(TARGETS).unwrap()), TARGETS as usize, 1);
     live.fleet.store(Arc::new(Fleet {
         detail: Detail::All,
         groups: vec![group],
@@ -87,11 +83,7 @@ fn large() -> Exporter {
         row.open();
         row.record(1, seq.wrapping_mul(2_654_435_761) >> 6, false, u32::MAX, 0);
     }
-    Exporter {
-        live: Arc::new(live),
-        metrics: Arc::default(),
-        sources: Vec::new(),
-    }
+    Exporter { live: Arc::new(live), metrics: Arc::default(), sources: Vec::new() }
 }
 
 #[test]
@@ -120,9 +112,7 @@ fn large_scrape_is_complete_with_and_without_gzip() {
     assert!(gzipped.headers.contains("\r\nvary: accept-encoding\r\n"));
     assert!(gzipped.body.len() < plain.body.len() / 5);
     let mut unpacked = String::new();
-    GzDecoder::new(&*gzipped.body)
-        .read_to_string(&mut unpacked)
-        .unwrap();
+    GzDecoder::new(&*gzipped.body).read_to_string(&mut unpacked).unwrap();
     assert!(unpacked == text);
     server.stop();
 }
@@ -276,9 +266,7 @@ fn clients_with_endless_headers_do_not_block_others() {
     assert_eq!(server.get("/metrics").status, 200);
     // The connection that was silent for longest was closed first.
     let first = &mut silent[0];
-    first
-        .set_read_timeout(Some(Duration::from_secs(20)))
-        .unwrap();
+    first.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
     assert!(!matches!(first.read(&mut [0]), Ok(1..)));
     server.stop();
 }
@@ -449,10 +437,9 @@ fn client_that_fills_the_server_loses_its_own_connections() {
 #[test]
 fn cross_origin_reload_is_refused() {
     let mut server = Server::start(sample());
-    server.access.send_replace(Arc::new(WebAccess {
-        allows_changes: true,
-        ..WebAccess::default()
-    }));
+    server
+        .access
+        .send_replace(Arc::new(WebAccess { allows_changes: true, ..WebAccess::default() }));
     let answer = server.ask("POST /-/reload", "Origin: http://evil\r\n");
     assert_eq!(answer.status, 403);
     assert!(server.reloads.try_recv().is_err());

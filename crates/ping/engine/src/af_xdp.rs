@@ -96,10 +96,7 @@ impl AfXdpEngine {
         departures: &mut Vec<Departure>,
     ) {
         let size = batch_size(targets.len());
-        let mut batch = Batch {
-            sources,
-            targets: Vec::with_capacity(size),
-        };
+        let mut batch = Batch { sources, targets: Vec::with_capacity(size) };
         for number in 0..self.queues.len() {
             let queue = self.queues[number].clone();
             let mut rest = Vec::new();
@@ -142,12 +139,7 @@ impl AfXdpEngine {
             };
             let seq = batch.sources.rows[target].open();
             frames.push((frame, (target, seq)));
-            departures.push(Departure {
-                target,
-                seq,
-                at,
-                left: true,
-            });
+            departures.push(Departure { target, seq, at, left: true });
         }
         // A second loop, because the atomic change that opens a ping would wait for the stores of the frame before it.
         result = result.and_then(|()| {
@@ -158,11 +150,7 @@ impl AfXdpEngine {
         });
         let Err(error) = result else { return };
 
-        let mut recovery = Recovery {
-            error,
-            waited: Duration::ZERO,
-            is_congested: true,
-        };
+        let mut recovery = Recovery { error, waited: Duration::ZERO, is_congested: true };
         for mut ping in departures.split_off(first) {
             ping.left = self.resend(&mut socket, batch, ping, &mut recovery);
             if !ping.left {
@@ -221,11 +209,7 @@ impl AfXdpEngine {
     /// Sends the pending frames, if there are any. After an error none of them leaves any more.
     fn flush(&mut self, socket: &mut XdpSocket) -> Result<(), FlushError> {
         let mut waited = Duration::ZERO;
-        let mut result = if socket.is_pending() {
-            socket.flush()
-        } else {
-            Ok(())
-        };
+        let mut result = if socket.is_pending() { socket.flush() } else { Ok(()) };
         while matches!(result, Err(FlushError::Full)) && self.patience.wait(&mut waited) {
             result = socket.flush();
         }

@@ -76,10 +76,7 @@ impl BeatSockets {
             // A machine without IPv6 has no such socket.
             v6 => v6.ok(),
         };
-        let channel = |socket| BeatChannel {
-            socket,
-            answers: Outbox::new(),
-        };
+        let channel = |socket| BeatChannel { socket, answers: Outbox::new() };
         let channels: Vec<_> = [Some(v4), v6].into_iter().flatten().map(channel).collect();
         Ok(Self {
             watch: Watch::new(channels.iter().map(|channel| &channel.socket))?,
@@ -97,9 +94,7 @@ impl BeatSockets {
     pub fn port(&self) -> io::Result<Option<NonZeroU16>> {
         let first = self.channels.first();
         let address = first.map(|channel| channel.socket.local_addr());
-        Ok(address
-            .transpose()?
-            .and_then(|at| NonZeroU16::new(at.port())))
+        Ok(address.transpose()?.and_then(|at| NonZeroU16::new(at.port())))
     }
 
     /// Returns what becomes readable when a beat arrives.
@@ -122,10 +117,7 @@ impl BeatSockets {
         keys: &[Key; 2],
         handler: &mut dyn BeatHandler,
     ) -> io::Result<ReadProgress> {
-        let mut progress = ReadProgress {
-            until: clock::monotonic(),
-            overflows: Vec::new(),
-        };
+        let mut progress = ReadProgress { until: clock::monotonic(), overflows: Vec::new() };
         self.last_read = 0;
         for ready in self.watch.ready()? {
             let BeatChannel { socket, answers } = &mut self.channels[ready.position];

@@ -54,11 +54,7 @@ impl ConnectionEngine {
         counters: Arc<ReceiveCounters>,
     ) -> Self {
         Self {
-            recorder: Recorder {
-                observed,
-                metrics,
-                counters,
-            },
+            recorder: Recorder { observed, metrics, counters },
             fleet: None,
             traffic_class: 0,
             prober: None,
@@ -70,9 +66,7 @@ impl ConnectionEngine {
     /// Sets the fleet. The classes of the one before keep their numbers in it.
     pub fn set_fleet(&mut self, fleet: &Arc<Fleet>) {
         let mut classes = fleet.classes.iter();
-        self.fleet = classes
-            .any(|class| class.probe.is_connection())
-            .then(|| fleet.clone());
+        self.fleet = classes.any(|class| class.probe.is_connection()).then(|| fleet.clone());
     }
 
     /// Takes its own targets out of `targets`, and hands them to the threads. Returns those that it could not reach.
@@ -95,11 +89,7 @@ impl ConnectionEngine {
                 };
             let of_probe: Vec<_> = targets.extract_if(.., is_own).collect();
             let traffic_class = self.traffic_class;
-            let worker = if of_probe.is_empty() {
-                None
-            } else {
-                self.worker(probe)
-            };
+            let worker = if of_probe.is_empty() { None } else { self.worker(probe) };
             let Some(worker) = worker else {
                 unreached.extend(of_probe);
                 continue;
@@ -112,25 +102,10 @@ impl ConnectionEngine {
                     continue;
                 };
                 let (seq, to) = (row.open(), SocketAddr::new(address.ip(), port));
-                probes.push(DueProbe {
-                    target,
-                    seq,
-                    at,
-                    to,
-                    class: row.class(),
-                });
-                departures.push(Departure {
-                    target,
-                    seq,
-                    at,
-                    left: true,
-                });
+                probes.push(DueProbe { target, seq, at, to, class: row.class() });
+                departures.push(Departure { target, seq, at, left: true });
             }
-            worker.submit(Batch {
-                fleet: fleet.clone(),
-                traffic_class,
-                probes,
-            });
+            worker.submit(Batch { fleet: fleet.clone(), traffic_class, probes });
         }
         unreached
     }

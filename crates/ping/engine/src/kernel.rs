@@ -73,11 +73,8 @@ impl KernelEngine {
 
     /// Closes interfaces that are not among these links, or do not work.
     pub fn keep(&mut self, links: &[Link]) {
-        self.interfaces.retain(|known| {
-            links
-                .iter()
-                .any(|link| link.index == known.interface && link.works)
-        });
+        self.interfaces
+            .retain(|known| links.iter().any(|link| link.index == known.interface && link.works));
     }
 
     /// Stops sending by an interface.
@@ -117,15 +114,13 @@ impl KernelEngine {
         loop {
             let dropped = &mut self.dropped;
             let rest = &mut self.rest;
-            let sent = self
-                .transmitter
-                .send(interface, targets, rest, |departure| {
-                    if departure.left {
-                        departed(departure);
-                    } else {
-                        dropped.push(departure);
-                    }
-                });
+            let sent = self.transmitter.send(interface, targets, rest, |departure| {
+                if departure.left {
+                    departed(departure);
+                } else {
+                    dropped.push(departure);
+                }
+            });
             let error = match sent {
                 Ok(()) => break,
                 // On another CPU it would disturb another prober.

@@ -51,11 +51,7 @@ pub struct LargePings {
 impl LargePings {
     /// Creates it without sockets.
     pub fn new() -> Self {
-        Self {
-            sockets: HashMap::new(),
-            outbox: Outbox::default(),
-            inbox: Inbox::new(BATCH),
-        }
+        Self { sockets: HashMap::new(), outbox: Outbox::default(), inbox: Inbox::new(BATCH) }
     }
 
     /// Sends a ping in an IP packet of `size` bytes.
@@ -84,11 +80,7 @@ impl LargePings {
         let payload = usize::from(size) - ip_header - icmp::ECHO_HEADER;
         let ping = Message::ping(target.0, size.into(), settings.epoch, clock::monotonic().0);
         // A padded ping has its signed length in the field that only heartbeats use otherwise.
-        let ping = Message {
-            session: payload as u32,
-            ..ping
-        }
-        .encode(&settings.keys[0]);
+        let ping = Message { session: payload as u32, ..ping }.encode(&settings.keys[0]);
         let (to, mut bytes) = if is_icmp {
             (
                 SocketAddr::new(to.ip(), 0),

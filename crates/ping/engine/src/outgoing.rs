@@ -42,11 +42,8 @@ pub fn open_spare(
     is_ipv6: bool,
     options: &SocketOptions,
 ) -> io::Result<(Socket, u16)> {
-    let any: IpAddr = if is_ipv6 {
-        Ipv6Addr::UNSPECIFIED.into()
-    } else {
-        Ipv4Addr::UNSPECIFIED.into()
-    };
+    let any: IpAddr =
+        if is_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
     let mut socket = Socket::bind(SocketAddr::new(any, 0), options)?;
     // A free port, so no ping of the monitor has it as its identifier.
     let port = socket.local_addr()?.port();

@@ -60,10 +60,7 @@ pub(super) fn open_icmp(is_ipv6: bool, first: u16) -> io::Result<Vec<Socket>> {
 pub(super) fn open_icmp_sender(is_ipv6: bool, traffic_class: u8) -> io::Result<Socket> {
     // Errors must be reported, or a ping that the interface drops would count as sent. Nobody reads
     // their queue, so it is as small as possible.
-    let options = SocketOptions {
-        receive_buffer: 1,
-        ..OPTIONS
-    };
+    let options = SocketOptions { receive_buffer: 1, ..OPTIONS };
     let socket = Socket::open_icmp_sender(is_ipv6, &options)?;
     socket.set_traffic_class(traffic_class)?;
     Ok(socket)
@@ -72,9 +69,7 @@ pub(super) fn open_icmp_sender(is_ipv6: bool, traffic_class: u8) -> io::Result<S
 fn from(ip: IpAddr, first: u16, count: u16) -> io::Result<Vec<Socket>> {
     (0..count)
         .map(|n| {
-            let port = first
-                .checked_add(n)
-                .ok_or(io::ErrorKind::AddrNotAvailable)?;
+            let port = first.checked_add(n).ok_or(io::ErrorKind::AddrNotAvailable)?;
             socket(ip, port)
         })
         .collect()
@@ -94,15 +89,9 @@ mod tests {
     fn ports_are_consecutive_and_a_taken_one_is_reported() {
         let ip = Ipv4Addr::LOCALHOST.into();
         let sockets = open(ip, None, 2).unwrap();
-        let ports: Vec<u16> = sockets
-            .iter()
-            .map(|socket| socket.local_addr().unwrap().port())
-            .collect();
-        assert!(
-            (ports[0]..)
-                .zip(&ports)
-                .all(|(expected, port)| expected == *port)
-        );
+        let ports: Vec<u16> =
+            sockets.iter().map(|socket| socket.local_addr().unwrap().port()).collect();
+        assert!((ports[0]..).zip(&ports).all(|(expected, port)| expected == *port));
         assert_eq!(ports.len(), usize::from(PORTS));
         let taken = open(ip, Some(ports[0]), 1).unwrap_err();
         assert_eq!(taken.kind(), io::ErrorKind::AddrInUse);

@@ -101,11 +101,7 @@ impl Engine for Engines {
             kernel.send(rows, targets, |departure| departures.push(departure))?;
         }
         if let Some(af_xdp) = &mut self.af_xdp {
-            let sources = FrameSources {
-                rows,
-                classes,
-                settings: &self.sockets.settings,
-            };
+            let sources = FrameSources { rows, classes, settings: &self.sockets.settings };
             af_xdp.send(sources, targets, departures);
         }
         targets.append(&mut by_socket);
@@ -125,8 +121,7 @@ impl Engine for Engines {
         targets: &mut Vec<TargetIndex>,
         departures: &mut Vec<Departure>,
     ) -> Result<(), EngineError> {
-        self.sockets
-            .send(table.rows(), classes, targets, departures);
+        self.sockets.send(table.rows(), classes, targets, departures);
         Ok(())
     }
 
@@ -160,7 +155,6 @@ impl Engine for Engines {
     }
 
     fn ask_witnesses(&mut self, requests: &[(SocketAddr, WitnessRequest)]) -> Vec<WitnessReport> {
-        self.witnesses
-            .ask_witnesses(requests, &self.sockets.settings)
+        self.witnesses.ask_witnesses(requests, &self.sockets.settings)
     }
 }

@@ -289,10 +289,7 @@ impl SocketEngine {
     /// Returns whether every interface in use has the programs, which stamp a ping as it leaves.
     fn has_ebpf(&self) -> bool {
         let engines = self.metrics.engines();
-        !engines.is_empty()
-            && engines
-                .iter()
-                .all(|engine| engine.receive != Receive::Socket)
+        !engines.is_empty() && engines.iter().all(|engine| engine.receive != Receive::Socket)
     }
 
     /// Opens the next ping of a target, and puts it into the outbox of its family and port. Returns `false` if the target has no
@@ -319,14 +316,7 @@ impl SocketEngine {
         }
         let identifier = channel.ports[index % channel.ports.len()].number;
         let to = SocketAddr::new(ip, port);
-        outgoing::push(
-            &mut channel.outbox,
-            probe,
-            (to, &via),
-            identifier,
-            (target, seq),
-            settings,
-        );
+        outgoing::push(&mut channel.outbox, probe, (to, &via), identifier, (target, seq), settings);
         channel.staged.push((target, seq));
         true
     }
@@ -336,10 +326,7 @@ impl SocketEngine {
     /// # Errors
     /// If the sockets cannot be read.
     pub fn receive(&mut self, table: &Table, classes: &[ProbePolicy]) -> io::Result<ReadProgress> {
-        let mut progress = ReadProgress {
-            until: clock::monotonic(),
-            overflows: Vec::new(),
-        };
+        let mut progress = ReadProgress { until: clock::monotonic(), overflows: Vec::new() };
         let sent = std::mem::take(&mut self.sent);
         // Counted in runs, because the shared counter takes a lock.
         let (mut interface, mut replies) = Default::default();
@@ -361,11 +348,7 @@ impl SocketEngine {
                 if let Some(target) = answered {
                     // For a local packet, the kernel names the interface that has the address.
                     let is_local = self.local_hop == Some(table.rows()[target].hop());
-                    let arrival = if is_local {
-                        LOOPBACK
-                    } else {
-                        datagram.interface
-                    };
+                    let arrival = if is_local { LOOPBACK } else { datagram.interface };
                     table.hosts()[target].set_interface(arrival);
                     if arrival != interface {
                         self.counters.count_replies(interface, replies);
@@ -374,17 +357,15 @@ impl SocketEngine {
                     replies += 1;
                 }
                 if fate == Fate::Forged
-                    && let Some(times) = self
-                        .log_limit
-                        .count(SocketFailure::Forged, datagram.received)
+                    && let Some(times) =
+                        self.log_limit.count(SocketFailure::Forged, datagram.received)
                 {
                     log_forged(datagram, probe, table, settings, times);
                 }
                 if fate == Fate::Malformed
                     && let Some(cause) = unusable_answer(datagram, probe, classes)
-                    && let Some(times) = self
-                        .log_limit
-                        .count(SocketFailure::Unusable, datagram.received)
+                    && let Some(times) =
+                        self.log_limit.count(SocketFailure::Unusable, datagram.received)
                 {
                     log_unusable(datagram, probe, &cause, times);
                 }
@@ -474,13 +455,7 @@ fn receive(
             table.clocks()[target].set(exchange);
         }
     } else if fate == Fate::Stale {
-        overdue.extend(OverdueReply::of(
-            &pong,
-            row,
-            class,
-            source,
-            datagram.received,
-        ));
+        overdue.extend(OverdueReply::of(&pong, row, class, source, datagram.received));
     }
     (fate, rtt.map(|_| target))
 }

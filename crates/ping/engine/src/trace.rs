@@ -22,12 +22,8 @@ use probe_common::{
 
 use super::{connections::refusal, outgoing, socket::rejected};
 
-const OPTIONS: SocketOptions = SocketOptions {
-    receive_buffer: 0,
-    send_buffer: 0,
-    local_address: true,
-    rejections: true,
-};
+const OPTIONS: SocketOptions =
+    SocketOptions { receive_buffer: 0, send_buffer: 0, local_address: true, rejections: true };
 
 /// A socket for tracing one host, with the kind of probe that the host answers. Its pings do not count for verdicts.
 pub struct TraceSocket(Sweeper);
@@ -68,11 +64,7 @@ impl TraceSocket {
     ) -> io::Result<Self> {
         let Some(probe) = class.probe.datagram() else {
             let egress = class.egress.clone();
-            return Ok(Self(Sweeper::Connections {
-                to,
-                egress,
-                last: None,
-            }));
+            return Ok(Self(Sweeper::Connections { to, egress, last: None }));
         };
         let (socket, port) = outgoing::open_spare(probe, to.is_ipv6(), &OPTIONS)?;
         Ok(Self(Sweeper::Datagrams(Box::new(DatagramSweeper {
@@ -117,11 +109,7 @@ impl TraceSocket {
             Sweeper::Connections { to, last, .. } => {
                 let connection = last.as_ref()?;
                 let reply = match refusal(connection, *to) {
-                    None => connection
-                        .stream()
-                        .peer_addr()
-                        .ok()
-                        .map(|_| HopReply::Arrived),
+                    None => connection.stream().peer_addr().ok().map(|_| HopReply::Arrived),
                     Some(ConnectionResult::Failed(_)) => Some(HopReply::Arrived),
                     Some(ConnectionResult::Rejected(reason, by)) => {
                         Some(hop_reply(by?, reason, *to))
@@ -166,11 +154,7 @@ impl DatagramSweeper {
             }
         }
         // An error here is one of those above.
-        while self
-            .socket
-            .receive(&mut self.inbox)
-            .is_ok_and(|count| count > 0)
-        {
+        while self.socket.receive(&mut self.inbox).is_ok_and(|count| count > 0) {
             let mut datagrams = self.inbox.datagrams();
             if datagrams.any(|datagram| datagram.source.ip() == self.to.ip()) {
                 return Some(HopReply::Arrived);

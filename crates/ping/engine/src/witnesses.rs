@@ -94,11 +94,8 @@ impl WitnessSockets {
 }
 
 fn open(is_ipv6: bool) -> io::Result<Socket> {
-    let any: IpAddr = if is_ipv6 {
-        Ipv6Addr::UNSPECIFIED.into()
-    } else {
-        Ipv4Addr::UNSPECIFIED.into()
-    };
+    let any: IpAddr =
+        if is_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
     let options = SocketOptions {
         receive_buffer: RECEIVE_BUFFER,
         send_buffer: SEND_BUFFER,
@@ -114,9 +111,5 @@ fn report(datagram: &ReceivedDatagram<'_>, settings: &Settings) -> Option<Witnes
     let message = packet.message().ok()?;
     let (number, result) = read_report(&message)?;
     let is_ours = message.epoch == settings.epoch && packet.signer(&settings.keys).is_some();
-    is_ours.then_some(WitnessReport {
-        witness: datagram.source,
-        number,
-        result,
-    })
+    is_ours.then_some(WitnessReport { witness: datagram.source, number, result })
 }

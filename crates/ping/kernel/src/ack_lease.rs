@@ -27,10 +27,7 @@ pub struct AckLease {
 
 impl AckLease {
     pub(super) fn open(ebpf: &Ebpf) -> Result<Self, LoadError> {
-        Ok(Self {
-            until: maps::open(ebpf, "ACK_LEASE")?,
-            next_renewal: Moment(0),
-        })
+        Ok(Self { until: maps::open(ebpf, "ACK_LEASE")?, next_renewal: Moment(0) })
     }
 
     /// Renews the lease, if that is due at `now`.

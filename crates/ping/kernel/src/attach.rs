@@ -80,10 +80,7 @@ impl Attachment {
 
 impl AttachedInterface {
     fn attached(&self) -> Attached {
-        Attached {
-            receive: self.receive.0,
-            stamp: self.stamp.is_some(),
-        }
+        Attached { receive: self.receive.0, stamp: self.stamp.is_some() }
     }
 }
 
@@ -141,12 +138,8 @@ impl Kernel {
             None => (self.programs.as_mut())
                 .and_then(|all| attach_stamp(all, (name, index), self.filter_handle)),
         };
-        let new = AttachedInterface {
-            name: name.into(),
-            index,
-            receive: (hook, attachment),
-            stamp,
-        };
+        let new =
+            AttachedInterface { name: name.into(), index, receive: (hook, attachment), stamp };
         let attached = new.attached();
         self.interfaces.push(new);
         attached
@@ -198,11 +191,7 @@ impl Kernel {
     fn renew_lease(&mut self) {
         let mut receivers = self.interfaces.iter().map(|known| &known.receive.1);
         let has_filter = receivers.any(|receiver| matches!(receiver, Attachment::Filter(_)));
-        let until = if has_filter {
-            (clock::monotonic() + LEASE).0
-        } else {
-            0
-        };
+        let until = if has_filter { (clock::monotonic() + LEASE).0 } else { 0 };
         // If it fails, the sockets receive.
         let _ = self.lease.set(0, until, 0);
     }

@@ -50,9 +50,7 @@ pub fn programs() -> Result<Vec<ProgramCheck>, LoadError> {
         let started = Instant::now();
         let loaded = load::program(&mut ebpf, program);
         let took = started.elapsed();
-        let info = ebpf
-            .program(program)
-            .and_then(|program| program.info().ok());
+        let info = ebpf.program(program).and_then(|program| program.info().ok());
         ProgramCheck {
             program,
             result: loaded.map(|_| info.and_then(|info| info.verified_instruction_count())),

@@ -61,16 +61,8 @@ impl Filter {
             let handle = TcHandle::new(if is_ingress { PRIORITY } else { 0 }, handle);
             let old = SchedClassifierLink::attached(interface, direction, priority, handle, None);
             drop(old);
-            let place = FilterPlace {
-                interface: interface.into(),
-                direction,
-                priority,
-                handle,
-            };
-            Ok(Self {
-                _link: place.create(program)?,
-                place,
-            })
+            let place = FilterPlace { interface: interface.into(), direction, priority, handle };
+            Ok(Self { _link: place.create(program)?, place })
         };
         if is_ingress && let Ok(filter) = attach(FIRST) {
             return Ok(filter);

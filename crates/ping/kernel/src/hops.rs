@@ -43,10 +43,7 @@ impl HopTable {
     fn map(&self) -> Option<MmapRaw> {
         let length = self.hops.max(1) as usize * size_of::<Hop>();
         let mut options = MmapOptions::new();
-        options
-            .len(length)
-            .map_raw_read_only(&self.map.as_fd())
-            .ok()
+        options.len(length).map_raw_read_only(&self.map.as_fd()).ok()
     }
 
     /// Returns a next hop, if the map has its number.

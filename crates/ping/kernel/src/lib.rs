@@ -128,11 +128,7 @@ impl Kernel {
     #[cfg(test)]
     pub fn load(sizes: MapSizes) -> Result<Self, LoadError> {
         let (mut kernel, loader) = Self::create(sizes)?;
-        let size = FleetSize {
-            targets: sizes.targets,
-            services: sizes.services,
-            groups: 1,
-        };
+        let size = FleetSize { targets: sizes.targets, services: sizes.services, groups: 1 };
         kernel.pages().grow(size).map_err(LoadError::Other)?;
         kernel.set_programs(loader.load()?);
         kernel.set_addresses(tests::everything()).unwrap();
@@ -224,9 +220,9 @@ impl Kernel {
 fn cpus() -> Result<u32, LoadError> {
     match aya::util::nr_cpus() {
         Ok(cpus) => Ok(cpus as u32),
-        Err((file, error)) => Err(LoadError::Other(
-            anyhow::Error::from(error).context(format!("reading {file}")),
-        )),
+        Err((file, error)) => {
+            Err(LoadError::Other(anyhow::Error::from(error).context(format!("reading {file}"))))
+        }
     }
 }
 
@@ -253,10 +249,7 @@ impl Counters {
 
 impl Source for Counters {
     fn received(&self) -> Received {
-        Received {
-            rtt: self.pages.histograms(),
-            ..self.fates()
-        }
+        Received { rtt: self.pages.histograms(), ..self.fates() }
     }
 
     fn take_acks(&self) -> u64 {

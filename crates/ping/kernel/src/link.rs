@@ -133,12 +133,7 @@ fn advice(error: &io::Error) -> &'static str {
 /// Returns the name of an interface; `None` if it does not exist.
 pub(super) fn name_of(index: InterfaceIndex) -> io::Result<Option<String>> {
     // The ioctl works on any socket.
-    let socket = socket_with(
-        AddressFamily::INET,
-        SocketType::DGRAM,
-        SocketFlags::CLOEXEC,
-        None,
-    )?;
+    let socket = socket_with(AddressFamily::INET, SocketType::DGRAM, SocketFlags::CLOEXEC, None)?;
     match netdevice::index_to_name(socket, index.0) {
         Err(Errno::NODEV) => Ok(None),
         name => Ok(Some(name?)),
@@ -235,12 +230,8 @@ fn create(
     attach_type: u32,
     flags: u32,
 ) -> io::Result<ProgramLink> {
-    let mut attributes = LinkCreate {
-        program: program.as_raw_fd(),
-        interface: interface.0,
-        attach_type,
-        flags,
-    };
+    let mut attributes =
+        LinkCreate { program: program.as_raw_fd(), interface: interface.0, attach_type, flags };
     // SAFETY: the attributes contain no address.
     let link = unsafe { bpf(BPF_LINK_CREATE, &mut attributes) }?;
     // SAFETY: the kernel has just created this descriptor, and nothing else owns it.
@@ -257,11 +248,8 @@ struct RawTracepoint {
 
 /// Attaches a program to a tracepoint of the kernel.
 pub(super) fn tracepoint(program: BorrowedFd<'_>, name: &CStr) -> io::Result<ProgramLink> {
-    let mut attributes = RawTracepoint {
-        name: name.as_ptr() as u64,
-        program: program.as_raw_fd(),
-        reserved: 0,
-    };
+    let mut attributes =
+        RawTracepoint { name: name.as_ptr() as u64, program: program.as_raw_fd(), reserved: 0 };
     // SAFETY: `name` ends with a NUL and outlives the call, which only reads it.
     let link = unsafe { bpf(BPF_RAW_TRACEPOINT_OPEN, &mut attributes) }?;
     // SAFETY: the kernel has just created this descriptor, and nothing else owns it.

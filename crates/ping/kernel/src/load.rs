@@ -95,14 +95,11 @@ pub(super) fn object(sizes: &[(&'static str, u32)]) -> Result<Ebpf, LoadError> {
 
 /// Loads a program, which can take seconds. The descriptor keeps it loaded.
 pub(super) fn program(ebpf: &mut Ebpf, name: &'static str) -> Result<OwnedFd, LoadError> {
-    let program = ebpf
-        .program_mut(name)
-        .ok_or_else(|| missing("program", name))?;
+    let program = ebpf.program_mut(name).ok_or_else(|| missing("program", name))?;
     verify(program).map_err(|error| match error {
-        ProgramError::LoadError {
-            io_error,
-            verifier_log,
-        } => refused(name, &io_error, &verifier_log.to_string()),
+        ProgramError::LoadError { io_error, verifier_log } => {
+            refused(name, &io_error, &verifier_log.to_string())
+        }
         error => other(error),
     })?;
     let program = program.fd().map_err(other)?;
@@ -193,10 +190,7 @@ mod tests {
         let reason = reason(log).unwrap();
         assert_eq!(reason, "R2 offset is outside of the packet");
         let log = "BPF program is too large. Processed 1000001 insn\nprocessed 1000001 insns (limit 1000000)";
-        assert_eq!(
-            super::reason(log).unwrap(),
-            "BPF program is too large. Processed 1000001 insn"
-        );
+        assert_eq!(super::reason(log).unwrap(), "BPF program is too large. Processed 1000001 insn");
         assert_eq!(super::reason(""), None);
     }
 
@@ -212,9 +206,6 @@ mod tests {
             "Linux 5.10.0 refuses the eBPF program `receive` (too large); Linux 5.15 or later accepts it"
         );
         let new = refusal(KernelVersion::new(6, 1, 0)).to_string();
-        assert!(
-            new.ends_with("`heartprobe check-kernel` shows what works here"),
-            "{new}"
-        );
+        assert!(new.ends_with("`heartprobe check-kernel` shows what works here"), "{new}");
     }
 }

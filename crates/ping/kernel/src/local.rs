@@ -28,10 +28,7 @@ impl LocalAddresses {
     pub(super) const MAP: (&str, u32) = ("LOCAL", MAX_PREFIXES);
 
     pub(super) fn open(ebpf: &Ebpf) -> Result<Self, LoadError> {
-        Ok(Self {
-            map: maps::open(ebpf, Self::MAP.0)?,
-            prefixes: BTreeSet::new(),
-        })
+        Ok(Self { map: maps::open(ebpf, Self::MAP.0)?, prefixes: BTreeSet::new() })
     }
 
     /// Replaces the content. After an error, the next call makes the remaining changes.

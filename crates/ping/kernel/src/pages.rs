@@ -126,9 +126,7 @@ impl Pages {
         // The prober takes this lock, too, so it is not held while the kernel works.
         let known = lock(&self.directory).len();
         for number in known..DIRECTORY_BOUNDS.len() {
-            let start = number
-                .checked_sub(1)
-                .map_or(0, |last| DIRECTORY_BOUNDS[last]);
+            let start = number.checked_sub(1).map_or(0, |last| DIRECTORY_BOUNDS[last]);
             if services <= start {
                 break;
             }
@@ -150,10 +148,7 @@ impl Pages {
         self.remove_service(identity);
         let (key, service) = (DirectoryKey::of(identity), row.0 - self.first_service);
         let part = DIRECTORY_BOUNDS.partition_point(|&end| end <= service);
-        lock(&self.directory)
-            .get(part)?
-            .bucket(key)
-            .insert(key, (row, host))
+        lock(&self.directory).get(part)?.bucket(key).insert(key, (row, host))
     }
 
     /// Leaves beats with this identity to the daemon.
@@ -168,10 +163,7 @@ impl Pages {
     pub(super) fn histograms(&self) -> Vec<Histogram> {
         let add = |sum: &mut Histogram, MapValue(cpu)| sum.add(&cpu);
         let pages = lock(&self.histograms);
-        pages
-            .iter()
-            .flat_map(|page| maps::sums(page, add))
-            .collect()
+        pages.iter().flat_map(|page| maps::sums(page, add)).collect()
     }
 
     /// Resets the round-trip times of a group.

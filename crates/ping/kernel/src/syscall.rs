@@ -97,11 +97,8 @@ pub(super) fn run_live(
     count: u32,
     batch: u32,
 ) -> io::Result<()> {
-    let context = Context {
-        data: LIVE_MARK as u32,
-        data_end: frame.len() as u32,
-        ..Context::default()
-    };
+    let context =
+        Context { data: LIVE_MARK as u32, data_end: frame.len() as u32, ..Context::default() };
     let mut run = TestRun {
         program: program.as_raw_fd(),
         data_size_in: frame.len() as u32,

@@ -42,10 +42,7 @@ pub(super) const EPOCH: u32 = 0xdead_beef;
 pub(super) const FIRST_PORTS: [u16; 2] = [40_003, 60_005];
 const BEAT_PORT: u16 = 4863;
 pub(super) const PORTS: Ports = Ports {
-    first: [
-        NonZeroU16::new(FIRST_PORTS[0]),
-        NonZeroU16::new(FIRST_PORTS[1]),
-    ],
+    first: [NonZeroU16::new(FIRST_PORTS[0]), NonZeroU16::new(FIRST_PORTS[1])],
     paths: 4,
     probers: 1,
     beats: NonZeroU16::new(BEAT_PORT),
@@ -53,12 +50,7 @@ pub(super) const PORTS: Ports = Ports {
 
 /// Maps for so many targets, classes and next hops, and for two services.
 pub(super) const fn sizes(targets: u32, classes: u32, hops: u32) -> MapSizes {
-    MapSizes {
-        targets,
-        services: 2,
-        classes,
-        hops,
-    }
+    MapSizes { targets, services: 2, classes, hops }
 }
 
 impl Kernel {
@@ -78,31 +70,17 @@ pub(super) fn keys() -> [Key; 2] {
 
 /// Returns the settings of a monitor with this many rows for targets.
 pub(super) fn settings(rows: u32) -> Settings {
-    Settings {
-        keys: keys(),
-        epoch: EPOCH,
-        rows,
-        ports: PORTS,
-    }
+    Settings { keys: keys(), epoch: EPOCH, rows, ports: PORTS }
 }
 
 /// Returns the settings of a reflector that answers only heartprobe's own pings.
 pub(super) fn reflector() -> Reflector {
-    Reflector {
-        keys: keys(),
-        port: NonZeroU16::new(4862),
-        ..Reflector::default()
-    }
+    Reflector { keys: keys(), port: NonZeroU16::new(4862), ..Reflector::default() }
 }
 
 /// Returns a class whose pongs are late after 1 s and stale after 4 s.
 fn class(group: u32, probe: ProbeKind) -> ProbePolicy {
-    ProbePolicy {
-        timeout_ns: 4_000_000_000,
-        late_after_ns: 1_000_000_000,
-        group,
-        probe,
-    }
+    ProbePolicy { timeout_ns: 4_000_000_000, late_after_ns: 1_000_000_000, group, probe }
 }
 
 /// Returns all addresses of both families.
@@ -118,26 +96,15 @@ pub(super) fn now() -> u64 {
 
 /// Returns the monitor's and a host's address, in IPv4 and in IPv6.
 pub(super) fn ends() -> [(SocketAddr, SocketAddr); 2] {
-    [
-        ("198.18.0.1:40004", "198.18.0.2:4862"),
-        ("[fd00::1]:60006", "[fd00::2]:4862"),
-    ]
-    .map(|(monitor, host)| (monitor.parse().unwrap(), host.parse().unwrap()))
+    [("198.18.0.1:40004", "198.18.0.2:4862"), ("[fd00::1]:60006", "[fd00::2]:4862")]
+        .map(|(monitor, host)| (monitor.parse().unwrap(), host.parse().unwrap()))
 }
 
 /// The same datagram in each shape of frame that the programs know.
 fn shapes(frame: &TestFrame) -> Vec<TestFrame> {
     let mut shapes = vec![frame.clone()];
-    for vlan in [
-        vec![0x8100],
-        vec![0x88a8],
-        vec![0x88a8, 0x8100],
-        vec![0x8100, 0x8100],
-    ] {
-        shapes.push(TestFrame {
-            vlan,
-            ..frame.clone()
-        });
+    for vlan in [vec![0x8100], vec![0x88a8], vec![0x88a8, 0x8100], vec![0x8100, 0x8100]] {
+        shapes.push(TestFrame { vlan, ..frame.clone() });
     }
     shapes
 }
@@ -145,12 +112,7 @@ fn shapes(frame: &TestFrame) -> Vec<TestFrame> {
 /// The same datagram with each length of options that an IPv4 header can have.
 fn with_options(frame: &TestFrame) -> Vec<TestFrame> {
     let lengths = if frame.source.is_ipv4() { 1..11 } else { 0..0 };
-    lengths
-        .map(|options| TestFrame {
-            options,
-            ..frame.clone()
-        })
-        .collect()
+    lengths.map(|options| TestFrame { options, ..frame.clone() }).collect()
 }
 
 /// What a frame may be instead, and its bytes.
@@ -171,14 +133,8 @@ fn strangers(frame: &TestFrame) -> WrongFrames {
 fn unknown(frame: &TestFrame) -> WrongFrames {
     let mut unknown = vec![
         ("TCP", changed(frame, |frame| frame.protocol = 6)),
-        (
-            "three tags",
-            changed(frame, |frame| frame.vlan = vec![0x8100; 3]),
-        ),
-        (
-            "another ether type",
-            changed(frame, |frame| frame.vlan = vec![0x0806]),
-        ),
+        ("three tags", changed(frame, |frame| frame.vlan = vec![0x8100; 3])),
+        ("another ether type", changed(frame, |frame| frame.vlan = vec![0x0806])),
     ];
     if frame.source.is_ipv4() {
         for (what, fragment) in [("a first fragment", 0x2000), ("a last fragment", 0x0001)] {
@@ -200,19 +156,10 @@ fn malformed(frame: &TestFrame) -> WrongFrames {
     let whole = frame.bytes();
     let cut_off = whole[..whole.len() - 1].to_vec();
     vec![
-        (
-            "a short message",
-            changed(frame, |frame| frame.payload.truncate(63)),
-        ),
-        (
-            "a long message",
-            changed(frame, |frame| frame.payload.push(0)),
-        ),
+        ("a short message", changed(frame, |frame| frame.payload.truncate(63))),
+        ("a long message", changed(frame, |frame| frame.payload.push(0))),
         ("no message", changed(frame, |frame| frame.payload.clear())),
-        (
-            "another magic",
-            changed(frame, |frame| frame.payload[3] ^= 1),
-        ),
+        ("another magic", changed(frame, |frame| frame.payload[3] ^= 1)),
         ("another kind", changed(frame, |frame| frame.payload[4] = 9)),
         ("a message cut off", cut_off),
     ]

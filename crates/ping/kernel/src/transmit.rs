@@ -135,11 +135,7 @@ pub(super) struct TransmitMaps {
 impl TransmitMaps {
     /// Opens the maps.
     pub(super) fn open(ebpf: &Ebpf, cpus: u32) -> Result<Self, LoadError> {
-        Ok(Self {
-            batches: load::map(ebpf, "BATCHES")?,
-            cpus,
-            taken: Vec::new(),
-        })
+        Ok(Self { batches: load::map(ebpf, "BATCHES")?, cpus, taken: Vec::new() })
     }
 }
 
@@ -151,10 +147,7 @@ impl Kernel {
         let links = links.map_err(|error| TransmitError::Unavailable(error.clone()))?;
         let taken = &mut self.transmit.taken;
         taken.retain(|(_, hold)| hold.strong_count() > 0);
-        if taken
-            .iter()
-            .any(|(other, _)| other.is_none() || cpu.is_none() || *other == cpu)
-        {
+        if taken.iter().any(|(other, _)| other.is_none() || cpu.is_none() || *other == cpu) {
             return Err(TransmitError::Taken);
         }
         if let Some(cpu) = cpu.filter(|cpu| *cpu >= self.transmit.cpus) {
@@ -275,12 +268,7 @@ impl Transmitter {
                         continue;
                     }
                 };
-                departed(Departure {
-                    target,
-                    seq,
-                    at,
-                    left,
-                });
+                departed(Departure { target, seq, at, left });
             }
         });
         rest.extend(&targets[told..]);

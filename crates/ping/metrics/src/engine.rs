@@ -41,9 +41,7 @@ pub(crate) fn timing(engines: &[InterfaceEngine]) -> Option<String> {
         let obstacle = engine.receive_obstacle.as_deref();
         let reason = obstacle.unwrap_or(engine.receive_reason.text());
         let reason = (engine.receive == Receive::Socket).then_some(reason);
-        let names = interfaces
-            .entry((reason, engine.receive.text()))
-            .or_default();
+        let names = interfaces.entry((reason, engine.receive.text())).or_default();
         names.push(&engine.interface);
     }
     let parts = interfaces.into_iter().map(|((reason, timer), names)| {

@@ -112,10 +112,7 @@ impl FileMetrics {
             let successful = self.successful.with_label_values(&[group, &file]);
             successful.set(0);
             let error = Some(NOT_READ.to_owned());
-            KnownList {
-                result: ReadResult { at: None, error },
-                ..KnownList::default()
-            }
+            KnownList { result: ReadResult { at: None, error }, ..KnownList::default() }
         });
         known.sources += 1;
     }
@@ -131,9 +128,7 @@ impl FileMetrics {
         let labels = [group, &file];
         let successful = self.successful.with_label_values(&labels);
         successful.set((list.is_flawless() && !has_problem).into());
-        self.skipped
-            .with_label_values(&labels)
-            .set(list.skipped.0 as i64);
+        self.skipped.with_label_values(&labels).set(list.skipped.0 as i64);
         if error.is_none() {
             let now = SystemTime::now();
             list.result.at = Some(now);
@@ -155,10 +150,7 @@ impl FileMetrics {
     /// Returns how many entries of a list are invalid, and why the first ones are.
     pub fn skipped(&self, id: &ListId) -> (usize, Vec<String>) {
         let known = lock(&self.known);
-        known
-            .get(id)
-            .map(|list| list.skipped.clone())
-            .unwrap_or_default()
+        known.get(id).map(|list| list.skipped.clone()).unwrap_or_default()
     }
 
     /// Sets the lists that have targets that are not probed. All other readable lists count as fully probed.
@@ -212,9 +204,7 @@ impl FileMetrics {
     /// Returns how each list was read.
     pub fn all(&self) -> BTreeMap<ListId, ReadResult> {
         let known = lock(&self.known);
-        let results = known
-            .iter()
-            .map(|(id, list)| (id.clone(), list.result.clone()));
+        let results = known.iter().map(|(id, list)| (id.clone(), list.result.clone()));
         let mut results: BTreeMap<_, _> = results.collect();
         for (id, problem) in lock(&self.problems).iter() {
             if let Some(result) = results.get_mut(id) {
@@ -269,13 +259,7 @@ mod tests {
         metrics.read("web", file, None);
         metrics.forget("web", file);
         assert_eq!(metrics.all().len(), 1);
-        assert_eq!(
-            metrics
-                .successful
-                .with_label_values(&["web", "t/a.yml"])
-                .get(),
-            1
-        );
+        assert_eq!(metrics.successful.with_label_values(&["web", "t/a.yml"]).get(), 1);
         metrics.forget("web", file);
         assert!(metrics.all().is_empty());
     }

@@ -63,9 +63,7 @@ impl CountersByGroup {
         let new = groups.iter().map(|group| GroupCounters {
             name: group.name.clone(),
             gone: group.gone,
-            counts: kept
-                .get(&*group.name)
-                .map_or_else(Arc::default, |&counts| counts.clone()),
+            counts: kept.get(&*group.name).map_or_else(Arc::default, |&counts| counts.clone()),
         });
         self.0.store(Arc::new(new.collect()));
     }
@@ -93,10 +91,7 @@ impl CountersByGroup {
 impl GroupCounters {
     /// Returns all that is counted.
     pub fn totals(&self) -> GroupTotals {
-        GroupTotals {
-            changes: State::ALL.map(|state| self.count(state)),
-            missed: self.missed(),
-        }
+        GroupTotals { changes: State::ALL.map(|state| self.count(state)), missed: self.missed() }
     }
 
     /// Returns how often targets changed to `state`.
@@ -116,10 +111,7 @@ mod tests {
 
     fn counts(counters: &CountersByGroup) -> Vec<(String, u64)> {
         let groups = counters.groups();
-        groups
-            .iter()
-            .map(|group| (group.name.to_string(), group.count(State::Dead)))
-            .collect()
+        groups.iter().map(|group| (group.name.to_string(), group.count(State::Dead))).collect()
     }
 
     #[test]

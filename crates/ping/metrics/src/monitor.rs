@@ -239,9 +239,7 @@ fn register_build(registry: &Registry) {
         &["version", "ebpf"],
     );
     let build = register(registry, build);
-    build
-        .with_label_values(&[env!("CARGO_PKG_VERSION"), heartprobe_rows::EBPF_DIGEST])
-        .set(1);
+    build.with_label_values(&[env!("CARGO_PKG_VERSION"), heartprobe_rows::EBPF_DIGEST]).set(1);
 }
 
 #[cfg(test)]
@@ -252,9 +250,7 @@ mod tests {
     use super::*;
 
     fn text(metrics: &MonitorMetrics) -> String {
-        TextEncoder::new()
-            .encode_to_string(&metrics.gather())
-            .unwrap()
+        TextEncoder::new().encode_to_string(&metrics.gather()).unwrap()
     }
 
     #[test]
@@ -295,9 +291,6 @@ mod tests {
         assert!(at > 1_700_000_000);
         metrics.reloaded_at.set(at - 60);
         metrics.set_reload_result(Some("no such file".to_owned()));
-        assert_eq!(
-            (metrics.reload_successful.get(), metrics.reloaded_at.get()),
-            (0, at - 60)
-        );
+        assert_eq!((metrics.reload_successful.get(), metrics.reloaded_at.get()), (0, at - 60));
     }
 }

@@ -9,14 +9,12 @@ use prometheus::{
 use super::errno;
 
 /// From 10 µs, the slack of a timer, to 1 s, a stall.
-const LAG_BOUNDS: [f64; 11] = [
-    0.000_01, 0.000_1, 0.000_5, 0.001, 0.002, 0.005, 0.01, 0.05, 0.1, 0.5, 1.0,
-];
+const LAG_BOUNDS: [f64; 11] =
+    [0.000_01, 0.000_1, 0.000_5, 0.001, 0.002, 0.005, 0.01, 0.05, 0.1, 0.5, 1.0];
 
 /// From 1 µs, a few verdicts, to 100 ms, a stall.
-const EVALUATION_BOUNDS: [f64; 10] = [
-    0.000_001, 0.000_01, 0.000_05, 0.000_1, 0.000_5, 0.001, 0.005, 0.01, 0.05, 0.1,
-];
+const EVALUATION_BOUNDS: [f64; 10] =
+    [0.000_001, 0.000_01, 0.000_05, 0.000_1, 0.000_5, 0.001, 0.005, 0.01, 0.05, 0.1];
 
 /// Counters and histograms of pings.
 pub struct PingMetrics {
@@ -79,10 +77,7 @@ impl PingMetrics {
                 "heartprobe_receive_overflows_total",
                 "Packets dropped by the kernel because the buffer of a socket was full.",
             ),
-            acks: counter(
-                "heartprobe_acks_total",
-                "Acks sent for beats that asked for one.",
-            ),
+            acks: counter("heartprobe_acks_total", "Acks sent for beats that asked for one."),
             send_errors: send_errors(registry),
             rejections: rejections(registry),
         }
@@ -113,16 +108,11 @@ impl PingMetrics {
 
 /// Registers a counter for each errno up front, because PromQL misses the first increase of a series that appears with it.
 fn send_errors(registry: &Registry) -> Vec<IntCounter> {
-    let opts = Opts::new(
-        "heartprobe_send_errors_total",
-        "Errors from sending pings, by errno.",
-    );
+    let opts = Opts::new("heartprobe_send_errors_total", "Errors from sending pings, by errno.");
     let counters = register(registry, IntCounterVec::new(opts, &["errno"]));
     let names = errno::NAMES.iter().map(|&(_, name)| name);
     let names = names.chain([errno::OTHER]);
-    names
-        .map(|name| counters.with_label_values(&[name]))
-        .collect()
+    names.map(|name| counters.with_label_values(&[name])).collect()
 }
 
 /// Registers a counter for each reason up front, as for errnos.
@@ -133,7 +123,5 @@ fn rejections(registry: &Registry) -> Vec<IntCounter> {
     );
     let counters = register(registry, IntCounterVec::new(opts, &["reason"]));
     let reasons = RejectionReason::ALL.iter();
-    reasons
-        .map(|reason| counters.with_label_values(&[reason.name()]))
-        .collect()
+    reasons.map(|reason| counters.with_label_values(&[reason.name()])).collect()
 }

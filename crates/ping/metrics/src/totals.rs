@@ -31,10 +31,7 @@ impl SeriesId {
     fn new(family: &MetricFamily, metric: &Metric) -> Self {
         let labels = metric.get_label().iter();
         let labels = labels.map(|label| (label.name().to_owned(), label.value().to_owned()));
-        Self {
-            name: family.name().to_owned(),
-            labels: labels.collect(),
-        }
+        Self { name: family.name().to_owned(), labels: labels.collect() }
     }
 }
 

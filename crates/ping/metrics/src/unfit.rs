@@ -25,12 +25,8 @@ pub enum Unfit {
 
 impl Unfit {
     /// All reasons, in the order of the gauges.
-    pub const ALL: [Self; 4] = [
-        Self::LinkDown,
-        Self::ReceiveOverflow,
-        Self::BehindSchedule,
-        Self::Stalled,
-    ];
+    pub const ALL: [Self; 4] =
+        [Self::LinkDown, Self::ReceiveOverflow, Self::BehindSchedule, Self::Stalled];
 
     /// Returns the value of the `reason` label.
     pub const fn name(self) -> &'static str {
@@ -61,10 +57,7 @@ pub struct FitnessMetrics {
 impl FitnessMetrics {
     /// Registers them. The monitor is not fit until [`FitnessMetrics::set`] says so.
     pub(super) fn new(registry: &Registry) -> Self {
-        let fit = IntGauge::new(
-            "heartprobe_monitor_fit",
-            "1 while the monitor itself can judge.",
-        );
+        let fit = IntGauge::new("heartprobe_monitor_fit", "1 while the monitor itself can judge.");
         let gauges = register(registry, UnfitGauges::new());
         Self {
             fit: register(registry, fit),
@@ -164,9 +157,6 @@ impl FitnessMetrics {
     pub fn get(&self) -> (bool, Vec<Unfit>) {
         let reasons = self.unfit.iter().zip(Unfit::ALL);
         let reasons = reasons.filter(|((gauge, _), _)| gauge.get() != 0);
-        (
-            self.fit.get() != 0,
-            reasons.map(|(_, reason)| reason).collect(),
-        )
+        (self.fit.get() != 0, reasons.map(|(_, reason)| reason).collect())
     }
 }

@@ -57,9 +57,7 @@ impl Prober {
 
     /// Switches to another shard of the fleet.
     pub fn set_share(&mut self, share: ProberShare) {
-        self.changes
-            .transitions
-            .push_back(Transition::ProberShare(share));
+        self.changes.transitions.push_back(Transition::ProberShare(share));
     }
 
     /// Returns whether all steps to the newest fleet are taken.
@@ -233,10 +231,7 @@ impl Prober {
             // The state by beats holds until pings show another one.
             let opinion = self.context.observed.target_states.opinion(target);
             let ping_state = PingState::in_state(opinion.state);
-            self.context
-                .observed
-                .target_states
-                .set(target, ping_state, opinion);
+            self.context.observed.target_states.set(target, ping_state, opinion);
         }
     }
 
@@ -258,10 +253,7 @@ impl Prober {
         let address = target.address.map(|at| (at.ip().into(), at.port()));
         let row = self.context.row(index);
         // With a new address, the inventory or DNS may have given the name to another host.
-        let has_moved = row
-            .address()
-            .zip(address)
-            .is_some_and(|(old, new)| old != new);
+        let has_moved = row.address().zip(address).is_some_and(|(old, new)| old != new);
         write(row, address, target.class);
         let check = &self.context.observed.table.hosts()[index];
         check.set_expected(match Identity::of(target) {
@@ -276,11 +268,7 @@ impl Prober {
             self.context.observed.forget_path(index);
         }
         check.refuse_only(rival_of(&self.context, index));
-        if !self
-            .context
-            .ports
-            .is_round_of(self.context.share.prober, row.round())
-        {
+        if !self.context.ports.is_round_of(self.context.share.prober, row.round()) {
             row.set_round(self.context.ports.first_round(self.context.share.prober));
         }
         if class.pinged {
@@ -367,8 +355,7 @@ mod tests {
         });
         let targets = |prober: &Prober| {
             let all = (0..200).map(TargetIndex);
-            all.filter(|&target| prober.context.schedule.has(target))
-                .count()
+            all.filter(|&target| prober.context.schedule.has(target)).count()
         };
         old.set_fleet(fleet.clone(), difference(&Fleet::default(), &fleet));
         old.change(Moment(0));
@@ -383,9 +370,6 @@ mod tests {
         old.change(Moment(0));
         new.change(Moment(0));
         assert_eq!([targets(&old), targets(&new)], [128, 72]);
-        assert_eq!(
-            [old, new].map(|prober| prober.changes.steps.capacity()),
-            [0, 0]
-        );
+        assert_eq!([old, new].map(|prober| prober.changes.steps.capacity()), [0, 0]);
     }
 }

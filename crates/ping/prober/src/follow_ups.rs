@@ -35,10 +35,7 @@ pub(crate) struct FollowUps {
 
 impl FollowUps {
     pub(crate) fn parents<'a>(&'a self, context: &'a Context) -> Parents<'a> {
-        Parents {
-            context,
-            witnesses: &self.witnesses,
-        }
+        Parents { context, witnesses: &self.witnesses }
     }
 
     /// Suspects the targets whose pings have had no reply for `late_after`.

@@ -85,10 +85,7 @@ pub(super) struct Heartbeats {
 impl Heartbeats {
     /// Creates it without services. `unknown_services` gets the senders of unknown services.
     pub(super) fn new(unknown_services: UnknownServices) -> Self {
-        Self {
-            unknown: unknown_services,
-            ..Self::default()
-        }
+        Self { unknown: unknown_services, ..Self::default() }
     }
 
     /// Begins the change to a new fleet. Each changed target must then be
@@ -121,13 +118,7 @@ impl Heartbeats {
         });
         let observed = &context.observed;
         let before = observed.sessions.state(index);
-        self.set(
-            index,
-            service,
-            now,
-            observed.table.rows(),
-            &observed.sessions,
-        );
+        self.set(index, service, now, observed.table.rows(), &observed.sessions);
         if let Some((service, _, class)) = service
             && let Some(known) = self.get_mut(index)
         {
@@ -361,19 +352,14 @@ impl Heartbeats {
             && duplicate.reported
         {
             let source = duplicate.source;
-            self.warnings
-                .add(BeatWarning::DuplicateEnded { service, source }, now);
+            self.warnings.add(BeatWarning::DuplicateEnded { service, source }, now);
         }
         if at == checked {
             return;
         }
         let is_next = checked != Moment(0) && newest.seq == known.checked_seq.wrapping_add(1);
         let is_slow = is_next && matches!(before, State::Critical | State::Dead);
-        known.slow = if is_slow {
-            known.slow.saturating_add(1)
-        } else {
-            0
-        };
+        known.slow = if is_slow { known.slow.saturating_add(1) } else { 0 };
         if known.has_failed(newest) {
             // These beats end a failure, not a silence.
             known.slow = 0;
@@ -391,8 +377,7 @@ impl Heartbeats {
 
     /// Returns whether the newest beat of a service, in this row, reported a failure.
     fn has_failed(&self, number: ServiceIndex, row: &Row) -> bool {
-        self.get(number)
-            .is_some_and(|known| known.has_failed(row.newest_beat()))
+        self.get(number).is_some_and(|known| known.has_failed(row.newest_beat()))
     }
 }
 

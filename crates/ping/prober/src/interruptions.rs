@@ -59,10 +59,7 @@ impl BeatRhythm {
             _ if limits.is_long_session() => limits.timeout,
             _ => limits.overdue,
         };
-        Self {
-            gap: gap.max(limits.interval),
-            interval: limits.interval,
-        }
+        Self { gap: gap.max(limits.interval), interval: limits.interval }
     }
 
     /// Returns how many beats any stretch of this length (ns) contains.
@@ -130,25 +127,15 @@ mod tests {
 
     const SECOND: u64 = 1_000_000_000;
     const HOUR: u64 = 3_600;
-    const PORT: Port = Port {
-        is_ipv6: false,
-        number: 4863,
-    };
-    const AGENT: BeatRhythm = BeatRhythm {
-        gap: 5 * SECOND,
-        interval: 5 * SECOND,
-    };
+    const PORT: Port = Port { is_ipv6: false, number: 4863 };
+    const AGENT: BeatRhythm = BeatRhythm { gap: 5 * SECOND, interval: 5 * SECOND };
 
     const fn at(second: u64) -> Moment {
         Moment(second * SECOND)
     }
 
     fn limits(timeout: u64) -> SilenceLimits {
-        let policy = SessionPolicy {
-            timeout: timeout * SECOND,
-            interval: 0,
-            critical_after: 2,
-        };
+        let policy = SessionPolicy { timeout: timeout * SECOND, interval: 0, critical_after: 2 };
         policy.limits(0)
     }
 
@@ -200,11 +187,8 @@ mod tests {
 
     #[test]
     fn lost_beat_of_an_irregular_sender_does_not_end_a_tight_session() {
-        let policy = SessionPolicy {
-            timeout: 90 * SECOND,
-            interval: 60 * SECOND,
-            critical_after: 2,
-        };
+        let policy =
+            SessionPolicy { timeout: 90 * SECOND, interval: 60 * SECOND, critical_after: 2 };
         // The mean gap is 62 s. The beat at 68 s is lost, and the next one comes 68 s later.
         let rhythm = BeatRhythm::new(policy.limits(0), 620 * SECOND, 10);
         let mut interruptions = Interruptions::default();

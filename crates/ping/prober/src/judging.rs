@@ -41,12 +41,7 @@ impl Prober {
     /// unread are judged in a later turn.
     pub(super) fn judge_pings(&mut self, read_until: Moment, now: Moment, clock: &dyn Clock) {
         let read_until = read_until.saturating_sub(nanos(GRACE));
-        if self
-            .pings
-            .flights
-            .next_end()
-            .is_none_or(|end| end > read_until)
-        {
+        if self.pings.flights.next_end().is_none_or(|end| end > read_until) {
             return;
         }
         let observed = self.context.observed.clone();
@@ -100,8 +95,7 @@ impl Prober {
         let before = self.context.observed.target_states.get(flight.target);
         let answer = own_answer(&self.context, flight.target, row, flight.seq);
         if answer == PingAnswer::None {
-            self.ports
-                .note_unanswered(self.context.host(flight.target), flight, now);
+            self.ports.note_unanswered(self.context.host(flight.target), flight, now);
         }
         if flight.is_trial {
             return;
@@ -148,8 +142,7 @@ impl Prober {
         if outcome == Outcome::Missed {
             let host = self.context.host(flight.target);
             set_round(row, self.ports.after_miss(host, flight, now));
-            self.follow_ups
-                .suspect(&self.context, SuspicionReason::Missed, flight, now);
+            self.follow_ups.suspect(&self.context, SuspicionReason::Missed, flight, now);
             let class = self.context.class(row);
             if before.missed == 0 && class.confirm_interval.is_none() {
                 self.follow_ups.retries.begin(&self.context, flight, now);
@@ -203,12 +196,8 @@ impl Prober {
             self.heartbeats.note_first_miss(target, flight.at);
         }
         observed.table.hosts()[target].record_miss();
-        observed
-            .paths
-            .record_miss(target, self.context.path(row, flight).into());
-        self.follow_ups
-            .rejections
-            .miss(flight, self.rejection_key(row));
+        observed.paths.record_miss(target, self.context.path(row, flight).into());
+        self.follow_ups.rejections.miss(flight, self.rejection_key(row));
         (self.follow_ups.confirmations).note_miss(flight, before.missed);
         let alive = self.follow_ups.witnesses.miss(&self.context, flight);
         self.reports.extend(alive);
@@ -218,40 +207,30 @@ impl Prober {
         let (target, observed) = (flight.target, &self.context.observed);
         let class = self.context.class(row);
         let has_loss = before.missed > 0 && self.was_alive(target, before, class);
-        self.heartbeats
-            .note_answer(target, flight.at, self.ports.needs_sockets(target));
+        self.heartbeats.note_answer(target, flight.at, self.ports.needs_sockets(target));
         self.fitness.answer(flight.at);
         if self.context.outages.has_link_failed() {
             observed.link_history.note_answer(target, flight.at);
         }
         self.follow_ups.retries.answer(row, flight.at, now);
         // A retry leaves together with the requests to witnesses, and outdates their reports.
-        self.follow_ups
-            .witnesses
-            .answer(target, flight.seq + u32::from(flight.is_retry), now);
+        self.follow_ups.witnesses.answer(target, flight.seq + u32::from(flight.is_retry), now);
         self.follow_ups.rejections.forget(target);
         let path = self.context.path(row, flight);
         observed.paths.record_answer(target, path.into());
         observed.target_states.see_boot(target, row.boot());
         let missed = (self.follow_ups.confirmations).end_misses(target, before.missed);
         let lost = if has_loss { missed } else { 0 };
-        observed
-            .target_states
-            .record_loss(target, lost, flight.is_scheduled, class.loss);
+        observed.target_states.record_loss(target, lost, flight.is_scheduled, class.loss);
         if lost > 0 {
-            self.follow_ups
-                .subnets
-                .note_loss(&self.context, target, now);
+            self.follow_ups.subnets.note_loss(&self.context, target, now);
         }
         let loss = || observed.target_states.loss(target);
         self.ports.note_answer(flight, path, row, loss);
         // If the timeout is as long as the interval, the next ping may be answered already.
         let mut pong = observed.pong(target);
         if pong.0 != flight.seq {
-            pong = observed
-                .target_states
-                .previous_pong(target, row)
-                .unwrap_or(pong);
+            pong = observed.target_states.previous_pong(target, row).unwrap_or(pong);
         }
         record_result(&self.context, flight, PingResult::Answered(pong.1));
         if class.own_histogram {

@@ -143,24 +143,18 @@ impl Prober {
 
     /// Sends a service's newest beat to another monitor of the cluster, because the two disagree on whether the service has failed.
     pub fn tell_beat(&mut self, to: usize, service: ServiceIndex, now: Moment) {
-        let (rows, sessions) = (
-            self.context.observed.table.rows(),
-            &self.context.observed.sessions,
-        );
+        let (rows, sessions) =
+            (self.context.observed.table.rows(), &self.context.observed.sessions);
         let beat = self.heartbeats.newest_beat(service, rows, sessions, now);
-        self.reports
-            .extend(beat.map(|beat| Report::Beat { to, beat }));
+        self.reports.extend(beat.map(|beat| Report::Beat { to, beat }));
     }
 
     /// Processes the newest beat of a service that another monitor has sent because of such a disagreement.
     pub fn hear_beat(&mut self, from: usize, beat: &HeardBeat, now: Moment) {
-        let (rows, sessions) = (
-            self.context.observed.table.rows(),
-            &self.context.observed.sessions,
-        );
+        let (rows, sessions) =
+            (self.context.observed.table.rows(), &self.context.observed.sessions);
         let newer = self.heartbeats.compare_beat(beat, rows, sessions, now);
-        self.reports
-            .extend(newer.map(|beat| Report::Beat { to: from, beat }));
+        self.reports.extend(newer.map(|beat| Report::Beat { to: from, beat }));
     }
 
     /// Does everything that is due. It takes trait objects, so that it is compiled here, with the optimization level of this crate.
@@ -184,8 +178,7 @@ impl Prober {
         self.ask_witnesses(engine, now);
         self.judge_pings(read.pongs_until, now, clock);
         self.judge_connections(engine, now)?;
-        self.deferred
-            .record(&self.context, engine.overdue_replies(), read.pongs_until);
+        self.deferred.record(&self.context, engine.overdue_replies(), read.pongs_until);
         self.judge_sessions(read.beats_until);
         self.judge_deaths(read.beats_until, now);
 
@@ -221,29 +214,19 @@ impl Prober {
             self.ports.expire(now);
             self.follow_ups.subnets.expire(now);
         }
-        self.fitness
-            .check(&self.context, self.pace.is_behind(), now);
+        self.fitness.check(&self.context, self.pace.is_behind(), now);
     }
 
     /// Returns when the next turn is due at the latest, after a turn at `now`.
     pub fn next_turn(&self, now: Moment) -> Moment {
         if !self.has_settled() {
-            return if self.awaits_targets() {
-                now + SHARE_INTERVAL
-            } else {
-                now
-            };
+            return if self.awaits_targets() { now + SHARE_INTERVAL } else { now };
         }
         let turns = [
             self.context.schedule.next_due(),
-            self.pings
-                .flights
-                .next_end()
-                .map(|end| end + GRACE + COUNT_DELAY),
+            self.pings.flights.next_end().map(|end| end + GRACE + COUNT_DELAY),
             self.follow_ups.confirmations.next_turn(),
-            self.follow_ups
-                .retries
-                .next_turn(self.context.schedule.next_due()),
+            self.follow_ups.retries.next_turn(self.context.schedule.next_due()),
             self.follow_ups.subnets.next_turn(),
             self.waiting.next_turn(now),
             self.heartbeats.next_check(),
@@ -251,10 +234,7 @@ impl Prober {
         ];
         let next = turns.into_iter().flatten().fold(now + IDLE, Moment::min);
         let ended_by = next.saturating_sub(nanos(GRACE + JUDGE_DELAY));
-        let end = self
-            .pings
-            .flights
-            .first_end(ended_by, |flight| self.is_urgent(flight));
+        let end = self.pings.flights.first_end(ended_by, |flight| self.is_urgent(flight));
         end.map_or(next, |end| end + GRACE + JUDGE_DELAY)
     }
 

@@ -51,10 +51,7 @@ pub(crate) struct PortChooser {
 
 impl PortChooser {
     pub(crate) fn new(ports: Ports) -> Self {
-        let ports = Ports {
-            paths: ports.paths.max(1),
-            ..ports
-        };
+        let ports = Ports { paths: ports.paths.max(1), ..ports };
         Self {
             ports,
             paths: Paths::new(ports.paths),
@@ -80,10 +77,7 @@ impl PortChooser {
             return Some(row.round());
         }
         let (path, _) = self.paths.choose(target, PingReason::Schedule, 0);
-        Some(
-            self.ports
-                .steer(row.round(), row.sent().wrapping_add(1), path),
-        )
+        Some(self.ports.steer(row.round(), row.sent().wrapping_add(1), path))
     }
 
     /// Chooses how the next ping leaves. `has_raw_frames`: the engine may send raw frames.
@@ -93,13 +87,8 @@ impl PortChooser {
         reason: PingReason,
         has_raw_frames: bool,
     ) -> Choice {
-        let Host {
-            target, row, class, ..
-        } = host;
-        let mut choice = Choice {
-            round: row.round(),
-            ..Choice::default()
-        };
+        let Host { target, row, class, .. } = host;
+        let mut choice = Choice { round: row.round(), ..Choice::default() };
         // The kernel chooses the port of a connection.
         if class.probe.is_connection() {
             return choice;
@@ -119,9 +108,7 @@ impl PortChooser {
         if self.ports.paths > 1 {
             let path;
             (path, choice.is_out_of_turn) = self.paths.choose(target, reason, unanswered);
-            choice.round = self
-                .ports
-                .steer(choice.round, row.sent().wrapping_add(1), path);
+            choice.round = self.ports.steer(choice.round, row.sent().wrapping_add(1), path);
         }
         if has_raw_frames && class.egress.is_usual() {
             let is_pinned = self.sockets.is_pinned(target);
@@ -172,11 +159,8 @@ impl PortChooser {
 
     /// Returns the round for a target whose run of missed pings has grown by `flight`.
     pub(crate) fn after_miss(&mut self, host: Host<'_>, flight: PingInFlight, now: Moment) -> u8 {
-        let round = if self.escapes.note_miss(host, flight) {
-            self.escape(host)
-        } else {
-            host.row.round()
-        };
+        let round =
+            if self.escapes.note_miss(host, flight) { self.escape(host) } else { host.row.round() };
         self.trials.note_silence(host, now);
         round
     }

@@ -59,10 +59,7 @@ struct WheelPlace {
     slot: u16,
 }
 
-const NOWHERE: WheelPlace = WheelPlace {
-    wheel: u16::MAX,
-    slot: 0,
-};
+const NOWHERE: WheelPlace = WheelPlace { wheel: u16::MAX, slot: 0 };
 
 #[derive(Debug)]
 struct Wheel {
@@ -97,35 +94,22 @@ impl Schedule {
             self.places.resize(index + 1, NOWHERE);
         }
         let place = self.places[index];
-        if self
-            .wheels
-            .get(usize::from(place.wheel))
-            .is_some_and(|w| w.interval == interval)
-        {
+        if self.wheels.get(usize::from(place.wheel)).is_some_and(|w| w.interval == interval) {
             return;
         }
         self.remove(target);
-        let wheel = self
-            .wheels
-            .iter()
-            .position(|w| w.interval == interval)
-            .unwrap_or_else(|| {
-                self.wheels.push(Wheel::new(interval, now.0 - self.delay));
-                self.wheels.len() - 1
-            });
+        let wheel = self.wheels.iter().position(|w| w.interval == interval).unwrap_or_else(|| {
+            self.wheels.push(Wheel::new(interval, now.0 - self.delay));
+            self.wheels.len() - 1
+        });
         let slot = self.wheels[wheel].insert(target);
-        self.places[index] = WheelPlace {
-            wheel: wheel as u16,
-            slot,
-        };
+        self.places[index] = WheelPlace { wheel: wheel as u16, slot };
     }
 
     /// Returns how many pings a second are scheduled.
     pub fn rate(&self) -> f64 {
         let wheels = self.wheels.iter();
-        wheels
-            .map(|wheel| wheel.targets as f64 * 1e9 / wheel.interval as f64)
-            .sum()
+        wheels.map(|wheel| wheel.targets as f64 * 1e9 / wheel.interval as f64).sum()
     }
 
     /// Returns whether `target` is scheduled.
@@ -204,11 +188,7 @@ impl Wheel {
         self.slots[slot].push(target);
         let slots = self.slots.len() as u64;
         let turn = self.turn + (slot as u64 + slots - self.turn % slots) % slots;
-        self.next = if self.targets == 0 {
-            turn
-        } else {
-            self.next.min(turn)
-        };
+        self.next = if self.targets == 0 { turn } else { self.next.min(turn) };
         self.targets += 1;
         self.set_tick();
         slot as u16
@@ -265,9 +245,7 @@ impl Wheel {
         let within = (now % self.interval) as u128 * u128::from(slots) / u128::from(self.interval);
         let turn = now / self.interval * slots + within as u64;
         // The division rounds down: the result may begin at `now` or before, and so may the next turn.
-        (turn..turn + 3)
-            .find(|&turn| self.begin(turn) > now)
-            .unwrap_or(turn + 3)
+        (turn..turn + 3).find(|&turn| self.begin(turn) > now).unwrap_or(turn + 3)
     }
 
     fn due(&mut self, now: u64, ping: &mut impl FnMut(TargetIndex, u64)) {
@@ -309,11 +287,7 @@ fn coprime_near_golden(n: usize) -> usize {
 }
 
 fn greatest_common_divisor(a: usize, b: usize) -> usize {
-    if b == 0 {
-        a
-    } else {
-        greatest_common_divisor(b, a % b)
-    }
+    if b == 0 { a } else { greatest_common_divisor(b, a % b) }
 }
 
 #[cfg(test)]

@@ -56,11 +56,7 @@ impl Prober {
             due.push(target);
         });
         if let Some(first) = first {
-            self.context
-                .metrics
-                .pings
-                .lag
-                .observe(seconds(now.since(first)));
+            self.context.metrics.pings.lag.observe(seconds(now.since(first)));
         }
         self.waiting.admit_scheduled(&self.context, &mut due, now);
         for target in std::mem::take(&mut self.waiting.unsent) {
@@ -128,12 +124,7 @@ impl Prober {
             let is_wanted = context.schedule.has(target) && self.ports.wants_trial(host, now);
             let waits = is_wanted && subnets.is_lossy(host.row);
             if waits {
-                subnets.hold(
-                    context,
-                    target,
-                    Extra::Trial,
-                    now + host.class.interval / 10,
-                );
+                subnets.hold(context, target, Extra::Trial, now + host.class.interval / 10);
             }
             is_wanted && !waits
         });
@@ -157,10 +148,7 @@ impl Prober {
                 && retries.grant_trial(context, now)
         });
         // The targets stay on their ports.
-        let rounds: Vec<_> = due
-            .iter()
-            .map(|&target| context.row(target).round())
-            .collect();
+        let rounds: Vec<_> = due.iter().map(|&target| context.row(target).round()).collect();
         self.send(&due, PingReason::Trial, engine, clock)?;
         for (target, round) in due.into_iter().zip(rounds) {
             self.context.row(target).set_round(round);
@@ -183,8 +171,7 @@ impl Prober {
         let mut departures = std::mem::take(&mut self.pings.departures);
         let mut unreached = targets.to_vec();
         if reason != PingReason::Schedule {
-            self.waiting
-                .admit_follow_ups(&self.context, &mut unreached, clock);
+            self.waiting.admit_follow_ups(&self.context, &mut unreached, clock);
         }
         let mut by_socket = self.choose_ports(&mut unreached, reason, engine.sends_raw_frames());
         let (table, classes) = (&self.context.observed.table, &self.context.classes);
@@ -211,10 +198,8 @@ impl Prober {
         reason: PingReason,
         has_raw_frames: bool,
     ) -> Vec<TargetIndex> {
-        let (rows, states) = (
-            self.context.observed.table.rows(),
-            &self.context.observed.target_states,
-        );
+        let (rows, states) =
+            (self.context.observed.table.rows(), &self.context.observed.target_states);
         let mut by_socket = Vec::new();
         self.pings.choices.clear();
         targets.retain(|&target| {
@@ -224,9 +209,7 @@ impl Prober {
                 states.save_rtt(target, row);
                 return true;
             }
-            let choice = self
-                .ports
-                .choose(self.context.host(target), reason, has_raw_frames);
+            let choice = self.ports.choose(self.context.host(target), reason, has_raw_frames);
             set_round(row, choice.round);
             // The ping before the trial may not have been judged yet.
             if !choice.follows_trial {
@@ -245,12 +228,7 @@ impl Prober {
 
     /// Records a ping in flight, or cancels one that did not leave.
     fn record_departure(&mut self, departure: Departure, reason: PingReason, now: Moment) {
-        let Departure {
-            target,
-            seq,
-            at,
-            left,
-        } = departure;
+        let Departure { target, seq, at, left } = departure;
         let row = self.context.row(target);
         if !left {
             row.cancel(seq);
@@ -267,9 +245,7 @@ impl Prober {
         // The engine counts a connection once it is made, and reports its end.
         if !self.context.class(row).probe.is_connection() {
             self.context.observed.target_states.count_ping(target);
-            self.pings
-                .flights
-                .push(self.context.classes[row.class()].timeout_ns.into(), flight);
+            self.pings.flights.push(self.context.classes[row.class()].timeout_ns.into(), flight);
         } else if !flight.is_scheduled {
             self.pings.extra_connections.insert((target, seq), reason);
         }

@@ -22,11 +22,7 @@ pub struct ProberShare {
 impl ProberShare {
     /// Returns whether a target belongs to it; `beats` tells whether the target has services. The first prober hears all beats.
     pub(super) fn has(self, target: TargetIndex, beats: bool) -> bool {
-        let owner = if beats {
-            0
-        } else {
-            target.0 / BLOCK % u32::from(self.of)
-        };
+        let owner = if beats { 0 } else { target.0 / BLOCK % u32::from(self.of) };
         owner == u32::from(self.prober)
     }
 }

@@ -72,11 +72,7 @@ const fn link_down(link: usize) -> Trouble {
 
 /// Returns an event from one second to another.
 fn event(from: u64, until: u64, cause: Trouble) -> Incident {
-    Incident {
-        from: from * SECOND,
-        until: until * SECOND,
-        cause,
-    }
+    Incident { from: from * SECOND, until: until * SECOND, cause }
 }
 
 #[test]
@@ -93,10 +89,7 @@ fn shorter_session_timeout_counts_from_the_end_of_an_outage() {
 
 /// Returns the settings of a host that is judged by an hourly heartbeat alone, which may be 20 minutes late.
 fn hourly_heartbeat() -> [Class; 2] {
-    let mut settings = Class {
-        pinged: false,
-        ..usual_settings(80 * 60)
-    };
+    let mut settings = Class { pinged: false, ..usual_settings(80 * 60) };
     let mut service = settings.services[0].clone();
     service.policy.interval = 3_600 * SECOND;
     settings.services = [service].into();
@@ -115,22 +108,13 @@ fn short_outages_between_hourly_beats_delay_no_death() {
 
 #[test]
 fn long_session_survives_a_beat_that_was_lost_in_an_outage() {
-    let events = [
-        event(3_590, 3_610, link_down(0)),
-        event(7_300, 7_400, Trouble::Twice(0)),
-    ];
-    assert_eq!(
-        hold(Scenario::history(hourly_heartbeat(), &events)).deaths,
-        0
-    );
+    let events = [event(3_590, 3_610, link_down(0)), event(7_300, 7_400, Trouble::Twice(0))];
+    assert_eq!(hold(Scenario::history(hourly_heartbeat(), &events)).deaths, 0);
 }
 
 #[test]
 fn link_that_carries_only_beats_may_fail() {
-    let settings = Class {
-        pinged: false,
-        ..usual_settings(3)
-    };
+    let settings = Class { pinged: false, ..usual_settings(3) };
     // Pings would leave by link 0.
     let mut scenario =
         Scenario::history([settings.clone(), settings], &[event(50, 80, link_down(1))]);
@@ -156,10 +140,7 @@ fn service_that_never_sent_beats_may_use_a_failed_link() {
 #[test]
 fn host_whose_beats_arrived_survives_an_outage() {
     let settings = usual_settings(15);
-    let events = [
-        event(50, 400, Trouble::Blocked(0)),
-        event(200, 300, link_down(0)),
-    ];
+    let events = [event(50, 400, Trouble::Blocked(0)), event(200, 300, link_down(0))];
     let scenario = Scenario::history([settings.clone(), settings], &events);
     assert_eq!(hold(scenario).deaths, 0);
 }
@@ -167,43 +148,26 @@ fn host_whose_beats_arrived_survives_an_outage() {
 /// The host is dead by its pings, `critical` by its overdue beats after the reload, and dead again when its session ends.
 #[test]
 fn beats_alone_decide_after_pings_are_turned_off() {
-    let unpinged = Class {
-        pinged: false,
-        ..usual_settings(60)
-    };
-    let events = [
-        event(50, 400, Trouble::Off(0)),
-        event(100, 400, Trouble::Retuned(0)),
-    ];
+    let unpinged = Class { pinged: false, ..usual_settings(60) };
+    let events = [event(50, 400, Trouble::Off(0)), event(100, 400, Trouble::Retuned(0))];
     let deaths = |after| hold(Scenario::history([usual_settings(60), after], &events)).deaths;
     assert_eq!(deaths(unpinged), deaths(usual_settings(60)) + 1);
 }
 
 #[test]
 fn beat_from_before_a_death_proves_nothing() {
-    let policy = Policy {
-        up_after: 3,
-        ..Policy::default()
-    };
-    let settings = Class {
-        policy,
-        ..usual_settings(600)
-    };
+    let policy = Policy { up_after: 3, ..Policy::default() };
+    let settings = Class { policy, ..usual_settings(600) };
     hold(Scenario::history(
         [settings.clone(), settings],
-        &[
-            event(60, 110, Trouble::Off(0)),
-            event(0, 130, Trouble::Twice(0)),
-        ],
+        &[event(60, 110, Trouble::Off(0)), event(0, 130, Trouble::Twice(0))],
     ));
 }
 
 /// Seeds that have failed, each in its own way.
 #[test]
 fn every_opinion_is_correct_with_seeds_that_failed() {
-    for seed in [
-        793, 895, 1145, 2216, 2295, 2421, 2797, 3353, 4504, 4882, 5498,
-    ] {
+    for seed in [793, 895, 1145, 2216, 2295, 2421, 2797, 3353, 4504, 4882, 5498] {
         hold(Scenario::busy(seed));
     }
 }
@@ -218,11 +182,7 @@ fn confirmation_sends_no_more_pings_than_needed() {
     };
     let pings = |cause| {
         let events = [event(101, 500, cause)];
-        hold(Scenario::history(
-            [settings.clone(), settings.clone()],
-            &events,
-        ))
-        .pings
+        hold(Scenario::history([settings.clone(), settings.clone()], &events)).pings
     };
     let well = pings(Trouble::Twice(0));
     assert!((99..=100).contains(&well), "{well}");
@@ -234,11 +194,7 @@ fn confirmation_sends_no_more_pings_than_needed() {
 #[test]
 fn host_reached_by_witnesses_is_never_dead() {
     for confirm_interval in [None, Some(std::time::Duration::from_millis(500))] {
-        let settings = Class {
-            services: [].into(),
-            confirm_interval,
-            ..usual_settings(60)
-        };
+        let settings = Class { services: [].into(), confirm_interval, ..usual_settings(60) };
         let rack = (0..4).map(|host| event(50, 1_000, Trouble::Cut(host)));
         let mut events: Vec<_> = rack.collect();
         let deaths = |events: &[Incident]| {
@@ -267,22 +223,12 @@ fn every_opinion_is_correct_in_long_runs() {
     let seeds: u64 = number("HEARTPROBE_SEEDS").unwrap_or(1_000);
     let host_hours = host_hours();
     hold_all("in trouble", first..first + seeds, Scenario::busy);
-    hold_all("pinged by ICMP", first..first + seeds, |seed| {
-        Scenario::busy(seed).by_icmp()
+    hold_all("pinged by ICMP", first..first + seeds, |seed| Scenario::busy(seed).by_icmp());
+    hold_all("behind a switch", first..first + seeds, Scenario::behind_a_switch);
+    hold_all("with retries", first..first + seeds, |seed| Scenario::busy(seed).with_retries());
+    hold_all("with retries, behind a switch", first..first + seeds, |seed| {
+        Scenario::behind_a_switch(seed).with_retries()
     });
-    hold_all(
-        "behind a switch",
-        first..first + seeds,
-        Scenario::behind_a_switch,
-    );
-    hold_all("with retries", first..first + seeds, |seed| {
-        Scenario::busy(seed).with_retries()
-    });
-    hold_all(
-        "with retries, behind a switch",
-        first..first + seeds,
-        |seed| Scenario::behind_a_switch(seed).with_retries(),
-    );
     let calm = host_hours.div_ceil(100_000);
     hold_all("mostly well", first..first + calm, |seed| {
         Scenario::calm(seed, 10_000, 10).with_retries()
@@ -293,10 +239,7 @@ fn every_opinion_is_correct_in_long_runs() {
 fn hold_all(fleets: &str, seeds: Range<u64>, scenario: impl Fn(u64) -> Scenario + Sync) {
     let (begin, count) = (Instant::now(), seeds.end - seeds.start);
     let sum = sum_of(seeds, scenario);
-    eprintln!(
-        "fleets {fleets}: {count} seeds, {sum} in {:.1} s",
-        begin.elapsed().as_secs_f64()
-    );
+    eprintln!("fleets {fleets}: {count} seeds, {sum} in {:.1} s", begin.elapsed().as_secs_f64());
 }
 
 fn sum_of(seeds: Range<u64>, scenario: impl Fn(u64) -> Scenario + Sync) -> Figures {

@@ -53,11 +53,7 @@ impl AnswerReader {
         {
             return Ok(Some(Answer::Redirect(location)));
         }
-        if !query
-            .valid_statuses
-            .iter()
-            .any(|valid| valid.contains(&status))
-        {
+        if !query.valid_statuses.iter().any(|valid| valid.contains(&status)) {
             return Err(Failure::Status(status));
         }
         let Some(pattern) = query.body.clone() else {
@@ -124,25 +120,17 @@ mod tests {
             let result = parts.find_map(|part| reader.read(query, part).transpose());
             result.unwrap_or_else(|| reader.end())
         });
-        assert!(
-            results.iter().all(|result| *result == results[0]),
-            "{results:?}"
-        );
+        assert!(results.iter().all(|result| *result == results[0]), "{results:?}");
         results[0].clone()
     }
 
     #[test]
     fn only_valid_statuses_are_good() {
-        let login = HttpQuery {
-            valid_statuses: [200..=200, 401..=401].into(),
-            ..HttpQuery::default()
-        };
+        let login =
+            HttpQuery { valid_statuses: [200..=200, 401..=401].into(), ..HttpQuery::default() };
         for (query, good) in [(HttpQuery::default(), [200, 302]), (login, [200, 401])] {
             for status in [101, 200, 302, 401, 503] {
-                let result = judge(
-                    &query,
-                    &format!("HTTP/1.1 {status}\r\nLocation: /a\r\n\r\n"),
-                );
+                let result = judge(&query, &format!("HTTP/1.1 {status}\r\nLocation: /a\r\n\r\n"));
                 let expected = good.contains(&status).then_some(Answer::Good(Some(status)));
                 assert_eq!(result, expected.ok_or(Failure::Status(status)));
             }
@@ -152,24 +140,15 @@ mod tests {
     #[test]
     fn body_must_match_and_must_not_break_off() {
         use Failure::{BodyIncomplete, BodyMismatch};
-        let query = HttpQuery {
-            body: BodyPattern::new("ready").ok(),
-            ..HttpQuery::default()
-        };
+        let query = HttpQuery { body: BodyPattern::new("ready").ok(), ..HttpQuery::default() };
         let chunked = |chunks: &str| format!("Transfer-Encoding: chunked\r\n\r\n{chunks}");
         let after = |bytes| format!("Content-Length: 999999\r\n\r\n{}ready", "a".repeat(bytes));
         for (rest, failure) in [
             ("\r\nit is ready".to_owned(), None),
             ("A: ready\r\n\r\nbusy".to_owned(), Some(BodyMismatch)),
             ("Content-Length: 5\r\n\r\nready".to_owned(), None),
-            (
-                "Content-Length: 0\r\n\r\nready".to_owned(),
-                Some(BodyMismatch),
-            ),
-            (
-                "Content-Length: 6\r\n\r\nready".to_owned(),
-                Some(BodyIncomplete),
-            ),
+            ("Content-Length: 0\r\n\r\nready".to_owned(), Some(BodyMismatch)),
+            ("Content-Length: 6\r\n\r\nready".to_owned(), Some(BodyIncomplete)),
             (chunked("2;a=b\r\nre\r\nA\r\nady.......\r\n0\r\n\r\n"), None),
             (chunked("1;ready\r\na\r\n0\r\n\r\n"), Some(BodyMismatch)),
             (chunked("5\r\nready\r\n"), Some(BodyIncomplete)),

@@ -70,12 +70,7 @@ impl RedirectNames {
         });
         if entry.valid_until <= now && !entry.is_asked && self.asked < AT_ONCE {
             self.resolver = self.resolver.take().or_else(Resolver::start);
-            entry.is_asked = self
-                .resolver
-                .as_ref()?
-                .questions
-                .send(name.to_owned())
-                .is_ok();
+            entry.is_asked = self.resolver.as_ref()?.questions.send(name.to_owned()).is_ok();
             self.asked += usize::from(entry.is_asked);
         }
         // While DNS is down, the last address is better than none.
@@ -84,10 +79,7 @@ impl RedirectNames {
     }
 
     fn collect(&mut self, now: Instant) {
-        for (name, result) in self
-            .resolver
-            .iter()
-            .flat_map(|resolver| resolver.answers.try_iter())
+        for (name, result) in self.resolver.iter().flat_map(|resolver| resolver.answers.try_iter())
         {
             self.asked -= 1;
             let Some(entry) = self.known.get_mut(&name) else {

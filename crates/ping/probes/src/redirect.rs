@@ -95,11 +95,7 @@ pub fn check_destination(from: IpAddr, to: IpAddr) -> Result<(), Failure> {
     let is_local =
         |ip: IpAddr| ip.is_loopback() || matches!(ip, IpAddr::V4(ip) if ip.is_link_local());
     let is_allowed = from == to || from.is_loopback() && to.is_loopback() || !is_local(to);
-    if is_allowed && address::usable(to).is_ok() {
-        Ok(())
-    } else {
-        Err(Failure::RedirectInvalid)
-    }
+    if is_allowed && address::usable(to).is_ok() { Ok(()) } else { Err(Failure::RedirectInvalid) }
 }
 
 #[cfg(test)]
@@ -114,14 +110,9 @@ mod tests {
         let headers = [("Authorization", "a"), ("X-Key", "b"), ("Accept", "c")];
         let query = HttpQuery {
             path: "/a/b".into(),
-            headers: headers
-                .map(|(name, value)| (name.into(), value.into()))
-                .into(),
+            headers: headers.map(|(name, value)| (name.into(), value.into())).into(),
             tls: Some(own.clone()),
-            redirects: Some(RedirectTls {
-                same_host: own.clone(),
-                other_hosts: anonymous,
-            }),
+            redirects: Some(RedirectTls { same_host: own.clone(), other_hosts: anonymous }),
             ..HttpQuery::default()
         };
         let from = "192.0.2.1:8443".parse().unwrap();
@@ -134,45 +125,22 @@ mod tests {
             };
             query = next.query;
         }
-        let identity = if query.tls == Some(own) {
-            " certificate"
-        } else {
-            ""
-        };
+        let identity = if query.tls == Some(own) { " certificate" } else { "" };
         let values: Vec<_> = query.headers.iter().map(|(_, value)| &**value).collect();
-        Some(format!(
-            "{server} {} {}{identity}",
-            query.path,
-            values.join(",")
-        ))
+        Some(format!("{server} {} {}{identity}", query.path, values.join(",")))
     }
 
     #[test]
     fn credentials_stay_with_their_host_and_with_https() {
         for (locations, expected) in [
-            (
-                &["../c d?e#f"][..],
-                "192.0.2.1 8443 /c%20d?e shop.test,a,b,c certificate",
-            ),
-            (
-                &["HTTPS://Shop.test"],
-                "192.0.2.1 8443 / shop.test,a,b,c certificate",
-            ),
-            (
-                &["https://shop.test:444/"],
-                "192.0.2.1 444 / shop.test:444,a,b,c certificate",
-            ),
+            (&["../c d?e#f"][..], "192.0.2.1 8443 /c%20d?e shop.test,a,b,c certificate"),
+            (&["HTTPS://Shop.test"], "192.0.2.1 8443 / shop.test,a,b,c certificate"),
+            (&["https://shop.test:444/"], "192.0.2.1 444 / shop.test:444,a,b,c certificate"),
             (&["http://shop.test/"], "192.0.2.1 80 / shop.test,c"),
             (&["//www.shop.test/"], "www.shop.test 443 / www.shop.test,c"),
-            (
-                &["https://shop.test@[2001:db8::1]/"],
-                "2001:db8::1 443 / [2001:db8::1],c",
-            ),
+            (&["https://shop.test@[2001:db8::1]/"], "2001:db8::1 443 / [2001:db8::1],c"),
             (&["//other.test/", "/x"], "192.0.2.1 8443 /x other.test,c"),
-            (
-                &["//other.test/", "//shop.test/"],
-                "shop.test 443 / shop.test,c",
-            ),
+            (&["//other.test/", "//shop.test/"], "shop.test 443 / shop.test,c"),
         ] {
             assert_eq!(follow(locations).unwrap(), expected);
         }

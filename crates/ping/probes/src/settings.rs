@@ -32,10 +32,7 @@ impl HttpSettings {
     /// Returns the settings of `probe: tls`.
     pub fn for_handshake(tls: Option<TlsHandle>) -> Self {
         Self {
-            plain: HttpQuery {
-                is_handshake_only: true,
-                ..HttpQuery::default()
-            },
+            plain: HttpQuery { is_handshake_only: true, ..HttpQuery::default() },
             is_https: true,
             tls,
         }
@@ -71,10 +68,7 @@ pub fn read(field: &Field<'_>) -> Option<HttpSettings> {
     let keys = HttpKeys::read_with(field, client_config::CREDENTIAL_KEYS)?;
     let mut headers = read_headers(&keys.headers);
     if let Some(credentials) = client_config::read_credentials(field) {
-        if headers
-            .iter()
-            .any(|(name, _)| name.eq_ignore_ascii_case("authorization"))
-        {
+        if headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("authorization")) {
             field.report("Authorization is set twice; remove it from headers");
         }
         // `read_credentials` has reported what cannot be encoded.
@@ -83,22 +77,15 @@ pub fn read(field: &Field<'_>) -> Option<HttpSettings> {
         headers.push(("Authorization".to_owned(), value));
     }
     let is_https = keys.scheme.word(&[("http", false), ("https", true)]);
-    let path = keys
-        .path
-        .parse(|path| url::check_path(path).map(|()| path.into()));
+    let path = keys.path.parse(|path| url::check_path(path).map(|()| path.into()));
     let options = client_config::read_tls_config(&keys.tls_config);
-    let tls = options
-        .as_ref()
-        .and_then(|options| load_tls(&keys.tls_config, options));
+    let tls = options.as_ref().and_then(|options| load_tls(&keys.tls_config, options));
     let redirects = match (keys.follow_redirects.switch(), options.zip(tls.clone())) {
         (Some(true), Some((options, tls))) => redirect_tls(&keys.tls_config, options, tls),
         (Some(true), None) => keys
             .follow_redirects
             .accept(probe_tls::system())
-            .map(|tls| RedirectTls {
-                same_host: tls.clone(),
-                other_hosts: tls,
-            }),
+            .map(|tls| RedirectTls { same_host: tls.clone(), other_hosts: tls }),
         _ => None,
     };
     let usual = HttpQuery::default();
@@ -130,15 +117,8 @@ fn redirect_tls(
     options: TlsOptions,
     same_host: TlsHandle,
 ) -> Option<RedirectTls> {
-    let anonymous = TlsOptions {
-        identity: None,
-        server_name: None,
-        ..options
-    };
-    Some(RedirectTls {
-        same_host,
-        other_hosts: load_tls(field, &anonymous)?,
-    })
+    let anonymous = TlsOptions { identity: None, server_name: None, ..options };
+    Some(RedirectTls { same_host, other_hosts: load_tls(field, &anonymous)? })
 }
 
 fn read_statuses(field: &Field<'_>) -> Option<Arc<[RangeInclusive<u16>]>> {
@@ -148,10 +128,7 @@ fn read_statuses(field: &Field<'_>) -> Option<Arc<[RangeInclusive<u16>]>> {
 
 /// Reads a status such as `401`, or a class such as `2xx`.
 fn statuses(text: &str) -> Result<RangeInclusive<u16>, String> {
-    match (
-        text.parse::<u16>(),
-        text.strip_suffix("xx").map(str::parse::<u16>),
-    ) {
+    match (text.parse::<u16>(), text.strip_suffix("xx").map(str::parse::<u16>)) {
         (Ok(status @ 100..=999), _) => Ok(status..=status),
         (_, Some(Ok(class @ 2..=5))) => Ok(class * 100..=class * 100 + 99),
         _ => Err(format!(

@@ -87,11 +87,7 @@ pub fn begin(
     let name = tls.server_name.as_deref().or(host.split(':').next());
     let name =
         name.and_then(|name| ServerName::try_from(name.trim_end_matches('.').to_owned()).ok());
-    let config = if is_handshake_only {
-        &tls.for_any_protocol
-    } else {
-        &tls.for_http
-    };
+    let config = if is_handshake_only { &tls.for_any_protocol } else { &tls.for_http };
     ClientConnection::new(config.clone(), name.unwrap_or(ip.into()))
 }
 
@@ -117,10 +113,11 @@ pub fn failure(session: &ClientConnection, error: &TlsError) -> Failure {
                 "UnsupportedCertVersion" => Failure::CertificateUnsupported,
                 _ => Failure::CertificateInvalid,
             },
-            C::UnsupportedSignatureAlgorithmContext {
-                signature_algorithm_id: id,
-                ..
-            } if id[..] == *alg_id::ECDSA_SHA512 => Failure::EcdsaWithSha512,
+            C::UnsupportedSignatureAlgorithmContext { signature_algorithm_id: id, .. }
+                if id[..] == *alg_id::ECDSA_SHA512 =>
+            {
+                Failure::EcdsaWithSha512
+            }
             C::UnsupportedSignatureAlgorithmContext { .. }
             | C::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
                 Failure::SignatureUnsupported
@@ -160,10 +157,7 @@ pub fn chain(
             CertificateError::Other(reason) => reason.0.downcast_ref::<ExpiredRoot>()?.not_after,
             _ => return None,
         };
-        return Some(CertificateChain {
-            expiry: Some(expiry),
-            certificates: Vec::new(),
-        });
+        return Some(CertificateChain { expiry: Some(expiry), certificates: Vec::new() });
     }
     let verifier = &tls.0.downcast_ref::<ProbeTls>()?.verifier;
     let sent = session.peer_certificates()?;
@@ -173,10 +167,7 @@ pub fn chain(
     certificates.sort_by_key(|one| (one.expiry, !one.is_root, !one.is_intermediate));
     certificates.truncate(MAX_CERTIFICATES);
     certificates.shrink_to_fit();
-    Some(CertificateChain {
-        expiry: Some(certificates.first()?.expiry),
-        certificates,
-    })
+    Some(CertificateChain { expiry: Some(certificates.first()?.expiry), certificates })
 }
 
 /// Describes a certificate in the chain of the server's `own` one.
@@ -185,10 +176,7 @@ fn describe(needed: NeededCertificate<'_>, own: &[u8]) -> Option<Certificate> {
     let expiry = x509::not_after(der)?;
     let shown = |name: Option<String>| {
         let name = name.unwrap_or_else(|| "unnamed".to_owned());
-        name.chars()
-            .filter(|&c| !is_invisible(c))
-            .take(MAX_NAME)
-            .collect()
+        name.chars().filter(|&c| !is_invisible(c)).take(MAX_NAME).collect()
     };
     Some(Certificate {
         fingerprint: x509::fingerprint(der),

@@ -56,9 +56,7 @@ impl ConnectionFindings {
     /// Returns when the first certificate of a target expires, s since the Unix epoch.
     pub fn certificate_expiry(&self, target: TargetIndex) -> Option<u64> {
         let chains = self.0.get(target.get())?.chains.iter();
-        chains
-            .filter_map(|chain| chain.load().as_deref()?.expiry)
-            .min()
+        chains.filter_map(|chain| chain.load().as_deref()?.expiry).min()
     }
 
     /// Stores how a target has failed.
@@ -72,10 +70,7 @@ impl ConnectionFindings {
     }
 
     pub(crate) fn set_long_rtt(&self, target: TargetIndex, rtt_ns: u64) {
-        self.0
-            .get_or_create(target.get())
-            .long_rtt
-            .store(rtt_ns, Relaxed);
+        self.0.get_or_create(target.get()).long_rtt.store(rtt_ns, Relaxed);
     }
 
     pub(crate) fn long_rtt(&self, target: TargetIndex) -> u64 {

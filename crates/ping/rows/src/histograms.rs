@@ -93,11 +93,10 @@ impl RttHistograms {
 
     /// Returns the histogram of a target; an empty one before its first pong.
     pub fn get(&self, target: TargetIndex) -> RttHistogram {
-        self.tally(target)
-            .map_or(RttHistogram::EMPTY, |tally| RttHistogram {
-                buckets: tally.buckets.each_ref().map(|count| count.load(Relaxed)),
-                sum_ns: tally.sum_ns.load(Relaxed),
-            })
+        self.tally(target).map_or(RttHistogram::EMPTY, |tally| RttHistogram {
+            buckets: tally.buckets.each_ref().map(|count| count.load(Relaxed)),
+            sum_ns: tally.sum_ns.load(Relaxed),
+        })
     }
 
     /// Forgets a target, because its number may be reused. Only for the prober.
@@ -122,10 +121,7 @@ impl RttHistograms {
 
 impl RttHistogram {
     /// The histogram of a target without pongs.
-    pub const EMPTY: Self = Self {
-        buckets: [0; BOUNDS + 1],
-        sum_ns: 0,
-    };
+    pub const EMPTY: Self = Self { buckets: [0; BOUNDS + 1], sum_ns: 0 };
 
     /// Returns the upper bound of the bucket that contains this quantile (0 to 1); `None` without pongs, or above the highest bound.
     pub fn quantile(&self, share: f64) -> Option<Duration> {
@@ -151,16 +147,9 @@ mod tests {
     fn bounds_are_fine_enough_and_include_those_of_groups() {
         assert_eq!(TARGET_RTT_BOUNDS_NS.first(), RTT_BOUNDS_NS.first());
         assert_eq!(TARGET_RTT_BOUNDS_NS.last(), RTT_BOUNDS_NS.last());
-        assert!(
-            RTT_BOUNDS_NS
-                .iter()
-                .all(|bound| TARGET_RTT_BOUNDS_NS.contains(bound))
-        );
+        assert!(RTT_BOUNDS_NS.iter().all(|bound| TARGET_RTT_BOUNDS_NS.contains(bound)));
         for bounds in TARGET_RTT_BOUNDS_NS.windows(4) {
-            assert!(
-                bounds.is_sorted() && bounds[3] <= 2 * bounds[0],
-                "{bounds:?}"
-            );
+            assert!(bounds.is_sorted() && bounds[3] <= 2 * bounds[0], "{bounds:?}");
         }
     }
 

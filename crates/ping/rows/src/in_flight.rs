@@ -76,14 +76,10 @@ impl PingsInFlight {
     /// Adds a ping that ends `timeout` (ns) after it was sent.
     #[inline]
     pub fn push(&mut self, timeout: u64, flight: PingInFlight) {
-        let at = self
-            .queues
-            .iter()
-            .position(|(t, _)| *t == timeout)
-            .unwrap_or_else(|| {
-                self.queues.push((timeout, VecDeque::new()));
-                self.queues.len() - 1
-            });
+        let at = self.queues.iter().position(|(t, _)| *t == timeout).unwrap_or_else(|| {
+            self.queues.push((timeout, VecDeque::new()));
+            self.queues.len() - 1
+        });
         self.queues[at].1.push_back(flight);
     }
 
@@ -102,9 +98,7 @@ impl PingsInFlight {
         wanted: impl Fn(PingInFlight) -> bool,
     ) -> Option<Moment> {
         let first = |(timeout, queue): &(u64, VecDeque<PingInFlight>)| {
-            let mut ending = queue
-                .iter()
-                .take_while(|flight| flight.at + *timeout <= until);
+            let mut ending = queue.iter().take_while(|flight| flight.at + *timeout <= until);
             Some(ending.find(|flight| wanted(**flight))?.at + *timeout)
         };
         self.queues.iter().filter_map(first).min()

@@ -30,6 +30,5 @@ pub mod zeroed;
 pub use self::observed::{BeatReceiver, Observed, PingListener, Sightings};
 
 /// The first digits of the digest of the eBPF sources. The build of `heartprobe-kernel` fails if the digest is outdated.
-pub const EBPF_DIGEST: &str = include_str!("../../../../probe-ebpf/heartprobe.bpf.sha256")
-    .split_at(12)
-    .0;
+pub const EBPF_DIGEST: &str =
+    include_str!("../../../../probe-ebpf/heartprobe.bpf.sha256").split_at(12).0;

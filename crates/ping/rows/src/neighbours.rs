@@ -80,19 +80,12 @@ impl Neighbours {
 
     /// Returns an address if pings to it make the kernel resolve it.
     pub fn get(&self, address: IpAddr) -> Option<OnLinkAddress> {
-        self.addresses
-            .get(&address)
-            .copied()
-            .filter(|known| !known.is_static)
+        self.addresses.get(&address).copied().filter(|known| !known.is_static)
     }
 
     /// Adds the address of a new target.
     pub fn add(&mut self, address: IpAddr, now: Moment) {
-        let new = OnLinkAddress {
-            listed: now,
-            was_resolved: false,
-            is_static: false,
-        };
+        let new = OnLinkAddress { listed: now, was_resolved: false, is_static: false };
         self.addresses.insert(address, new);
     }
 
@@ -180,8 +173,7 @@ impl Neighbours {
 
 impl Leases {
     fn is_full(&self) -> bool {
-        self.capacity
-            .is_some_and(|capacity| self.ends.len() >= capacity)
+        self.capacity.is_some_and(|capacity| self.ends.len() >= capacity)
     }
 }
 
@@ -208,14 +200,9 @@ mod tests {
         let mut leased = |limit, now| {
             neighbours.set_limit(false, limit);
             neighbours.expire(Moment(now));
-            (0..20)
-                .filter(|&number| neighbours.lease(host(number), Moment(now + 10)))
-                .count()
+            (0..20).filter(|&number| neighbours.lease(host(number), Moment(now + 10))).count()
         };
-        assert_eq!(
-            [leased(10, 0), leased(20, 5), leased(20, 9), leased(5, 15)],
-            [9, 18, 18, 5]
-        );
+        assert_eq!([leased(10, 0), leased(20, 5), leased(20, 9), leased(5, 15)], [9, 18, 18, 5]);
     }
 
     #[test]

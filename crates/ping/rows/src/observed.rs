@@ -175,18 +175,13 @@ impl Observed {
         let host = self.host_path(target, hops);
         let failed = |link, path: &HostPath| {
             // A beat shows that its own link works, whatever the kernel says.
-            let beats = services
-                .iter()
-                .filter(|(of, _)| outages.is_on(of.incoming, link));
+            let beats = services.iter().filter(|(of, _)| outages.is_on(of.incoming, link));
             let heard = beats.fold(path.heard, |heard, (of, _)| heard.max(of.heard));
             (outages.works_since([link], &HostPath { heard, ..*path })).err()
         };
         let mut hidden = services.iter().filter(|&&(_, is_hidden)| is_hidden);
-        (hidden.find_map(|(path, _)| failed(path.incoming, path))).or_else(|| {
-            host.interfaces()
-                .into_iter()
-                .find_map(|link| failed(link, &host))
-        })
+        (hidden.find_map(|(path, _)| failed(path.incoming, path)))
+            .or_else(|| host.interfaces().into_iter().find_map(|link| failed(link, &host)))
     }
 
     /// Records the answer to a probe that connects. Its time may exceed the 32 bits of a row.
@@ -214,10 +209,8 @@ mod tests {
 
     #[test]
     fn round_trip_times_above_32_bits_are_kept_whole() {
-        let (observed, target) = (
-            Observed::new(Table::in_memory(1).unwrap().into(), 1, 1),
-            TargetIndex(0),
-        );
+        let (observed, target) =
+            (Observed::new(Table::in_memory(1).unwrap().into(), 1, 1), TargetIndex(0));
         for rtt_ns in [5_000_000_000, 7, 60_000_000_000] {
             let seq = observed.table.rows()[target].open();
             observed.record_connection(target, seq, rtt_ns, false);

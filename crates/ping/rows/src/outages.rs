@@ -55,10 +55,7 @@ pub struct Port {
 
 impl From<SocketAddr> for Port {
     fn from(address: SocketAddr) -> Self {
-        Self {
-            is_ipv6: address.is_ipv6(),
-            number: address.port(),
-        }
+        Self { is_ipv6: address.is_ipv6(), number: address.port() }
     }
 }
 
@@ -192,9 +189,7 @@ impl LocalOutages {
 
     /// Returns whether netlink has reported the interfaces, and so the routes.
     pub fn knows_routes(&self) -> bool {
-        self.links
-            .iter()
-            .any(|link| link.interface.index.is_known())
+        self.links.iter().any(|link| link.interface.index.is_known())
     }
 
     /// Returns when the last pause ended, or the last overflow at `port`.
@@ -230,9 +225,7 @@ impl LocalOutages {
     fn resolve(
         &self,
         interfaces: impl IntoIterator<Item = InterfaceIndex>,
-        &HostPath {
-            outgoing, heard, ..
-        }: &HostPath,
+        &HostPath { outgoing, heard, .. }: &HostPath,
     ) -> impl Iterator<Item = &TrackedLink> {
         let known = interfaces.into_iter().filter(|index| index.is_known());
         known.flat_map(move |index| self.links.resolve(index, outgoing, heard))
@@ -244,9 +237,7 @@ fn latest<'a>(
     mut links: impl Iterator<Item = &'a TrackedLink>,
     since: impl Fn(&TrackedLink) -> Option<Moment>,
 ) -> Result<Moment, &'a Interface> {
-    links.try_fold(Moment(0), |latest, link| {
-        Ok(latest.max(since(link).ok_or(&link.interface)?))
-    })
+    links.try_fold(Moment(0), |latest, link| Ok(latest.max(since(link).ok_or(&link.interface)?)))
 }
 
 #[cfg(test)]

@@ -30,14 +30,9 @@ impl PackedRtt {
 #[test]
 fn packed_times_keep_their_order_and_three_digits() {
     let growing = std::iter::successors(Some(0_u64), |time| Some(time + 1 + time / 5_000));
-    let times: Vec<_> = growing
-        .take_while(|&time| time < PackedRtt::MAX_NANOS)
-        .collect();
+    let times: Vec<_> = growing.take_while(|&time| time < PackedRtt::MAX_NANOS).collect();
     assert!(times.is_sorted_by_key(|&time| PackedRtt::new(time)));
     for time in times {
-        assert!(
-            time - PackedRtt::new(time).nanos() <= time / 2_000,
-            "{time}"
-        );
+        assert!(time - PackedRtt::new(time).nanos() <= time / 2_000, "{time}");
     }
 }

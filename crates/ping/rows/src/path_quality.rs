@@ -72,10 +72,7 @@ impl PathQuality {
             Relaxed,
             Relaxed,
         );
-        self.slow.set(
-            target.get(),
-            self.baseline(target).slowness() != Slowness::Usual,
-        );
+        self.slow.set(target.get(), self.baseline(target).slowness() != Slowness::Usual);
     }
 
     /// Returns what a target's large pings have shown.

@@ -30,11 +30,7 @@ impl Paths {
     pub fn new(targets: usize, paths: u8) -> Self {
         let paths = usize::from(paths).clamp(1, MOST_PATHS.into());
         let kept = if paths == 1 { 0 } else { targets * paths };
-        Self {
-            per_target: paths,
-            histories: Zeroed::new(kept),
-            with_loss: Marks::new(targets),
-        }
+        Self { per_target: paths, histories: Zeroed::new(kept), with_loss: Marks::new(targets) }
     }
 
     /// Records that a ping by a path was answered. Only for the prober.
@@ -109,9 +105,7 @@ impl Paths {
     #[inline]
     fn of(&self, target: TargetIndex) -> &[AtomicU32] {
         let first = target.get() * self.per_target;
-        self.histories
-            .get(first..first + self.per_target)
-            .unwrap_or_default()
+        self.histories.get(first..first + self.per_target).unwrap_or_default()
     }
 }
 

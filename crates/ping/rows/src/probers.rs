@@ -88,11 +88,7 @@ impl ProberHealth {
         let turned = self.started + Duration::from_nanos(self.publisher_turned.load(Relaxed));
         let threads = [
             ("prober loop", self.idle_for(now), PROBER_STALL),
-            (
-                "publisher",
-                now.saturating_duration_since(turned),
-                PUBLISHER_STALL,
-            ),
+            ("publisher", now.saturating_duration_since(turned), PUBLISHER_STALL),
         ];
         let (name, idle, _) = threads.into_iter().find(|(_, idle, limit)| idle >= limit)?;
         Some(format!("{name} stalled for {} s", idle.as_secs()))
@@ -160,11 +156,7 @@ impl ProberHealth {
     /// Waits until all probers have taken over the fleet of this version, and readers see it.
     pub async fn until_settled(&self, version: u64) {
         // The sender lives as long as `self`.
-        let _ = self
-            .settled
-            .subscribe()
-            .wait_for(|&settled| settled >= version)
-            .await;
+        let _ = self.settled.subscribe().wait_for(|&settled| settled >= version).await;
     }
 
     /// Returns whether probers and readers have a fleet, and the kernel's programs are loaded.

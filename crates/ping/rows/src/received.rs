@@ -157,11 +157,8 @@ impl Source for ReceiveCounters {
         let used = self.rtt.iter().rposition(|chunk| chunk.get().is_some());
         let chunks = self.rtt.iter().take(used.map_or(0, |last| last + 1));
         let none = [Histogram::default(); CHUNK];
-        let rtt = chunks.flat_map(|chunk| {
-            chunk
-                .get()
-                .map_or(none, |groups| groups.each_ref().map(histogram))
-        });
+        let rtt = chunks
+            .flat_map(|chunk| chunk.get().map_or(none, |groups| groups.each_ref().map(histogram)));
         Received {
             fates: self.fates.each_ref().map(load),
             beats: self.beats.each_ref().map(load),

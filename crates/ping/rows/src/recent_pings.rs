@@ -112,10 +112,7 @@ impl RecentPings {
     /// Creates it for `targets` targets.
     pub fn new(targets: usize) -> Self {
         // While a fleet is replaced, the numbers of its targets go up to twice its size.
-        Self {
-            rings: Zeroed::new(targets.min(2 * MAX_TARGETS)),
-            is_off: AtomicBool::new(false),
-        }
+        Self { rings: Zeroed::new(targets.min(2 * MAX_TARGETS)), is_off: AtomicBool::new(false) }
     }
 
     /// Turns recording on or off, depending on the size of the fleet.
@@ -160,14 +157,10 @@ impl RecentPings {
 
     /// Returns a target's last pings, oldest first.
     pub fn get(&self, target: TargetIndex) -> impl DoubleEndedIterator<Item = PingResult> {
-        let halves = self
-            .ring(target)
-            .map(|ring| ring.pings.split_at(ring.next.load(Acquire).into()));
+        let halves =
+            self.ring(target).map(|ring| ring.pings.split_at(ring.next.load(Acquire).into()));
         let (newer, older) = halves.unwrap_or_default();
-        older
-            .iter()
-            .chain(newer)
-            .filter_map(|ping| PingResult::decode(ping.load(Relaxed)))
+        older.iter().chain(newer).filter_map(|ping| PingResult::decode(ping.load(Relaxed)))
     }
 
     /// Returns the mean absolute difference between the consecutive round-trip times of a target's
@@ -220,10 +213,7 @@ mod tests {
             pings.add(target, 1, Answered(u64::MAX));
         }
         assert_eq!(pings.get(target).next(), Some(Missed));
-        assert_eq!(
-            pings.get(target).filter_map(PingResult::rtt).count(),
-            KEPT - 1
-        );
+        assert_eq!(pings.get(target).filter_map(PingResult::rtt).count(), KEPT - 1);
         assert_eq!(pings.get(TargetIndex(0)).count(), 0);
         pings.clear(target);
         assert_eq!(pings.get(target).count(), 0);
@@ -232,13 +222,9 @@ mod tests {
     #[test]
     fn jitter_is_right_on_short_and_long_paths() {
         // The shortest time and the spread, µs.
-        for (base, spread) in [
-            (200, 30),
-            (21_000, 10),
-            (134_000, 2_400),
-            (600_000, 100),
-            (600_000, 27_000),
-        ] {
+        for (base, spread) in
+            [(200, 30), (21_000, 10), (134_000, 2_400), (600_000, 100), (600_000, 27_000)]
+        {
             let (pings, target) = (RecentPings::new(1), TargetIndex(0));
             let time = |ping| base * 1_000 + heartprobe_fleet::mix(ping) % (spread * 1_000);
             let times: Vec<u64> = (0..45).map(time).collect();
@@ -247,14 +233,8 @@ mod tests {
                 pings.add(target, 1, Missed);
             }
             let sum: u64 = times.windows(2).map(|pair| pair[0].abs_diff(pair[1])).sum();
-            let error = pings
-                .jitter(target)
-                .unwrap()
-                .abs_diff(Duration::from_nanos(sum / 44));
-            assert!(
-                error < Duration::from_micros(base) / 5_000,
-                "{base} µs: {error:?}"
-            );
+            let error = pings.jitter(target).unwrap().abs_diff(Duration::from_nanos(sum / 44));
+            assert!(error < Duration::from_micros(base) / 5_000, "{base} µs: {error:?}");
         }
     }
 

@@ -60,8 +60,7 @@ impl Rejections {
             self.closed.extend(address.map(|address| (address, at)));
         }
         let missed = 0;
-        self.last
-            .insert(ping.target, LastRejection { ping, at, missed });
+        self.last.insert(ping.target, LastRejection { ping, at, missed });
     }
 
     /// Notes that a ping to this address was missed.
@@ -73,10 +72,7 @@ impl Rejections {
         // An older error may date from before the port was opened.
         if let Some((host, at)) = closed
             && ping.at < at + HOLD
-            && self
-                .last
-                .get(&target)
-                .is_none_or(|last| last.at < at && !has_own_failure(last))
+            && self.last.get(&target).is_none_or(|last| last.at < at && !has_own_failure(last))
         {
             let ping = RejectedPing {
                 target,
@@ -158,27 +154,18 @@ mod tests {
         }
         rejections.miss(ping(1, 10), address);
         assert_eq!(current(&rejections, Moment(7 + nanos(HOLD))), None);
-        assert_eq!(
-            current(&rejections, Moment(6 + nanos(HOLD))),
-            Some(rejected)
-        );
+        assert_eq!(current(&rejections, Moment(6 + nanos(HOLD))), Some(rejected));
     }
 
     #[test]
     fn failure_of_a_connection_is_not_replaced_by_the_rejection_of_another() {
         let mut rejections = Rejections::default();
         let (rejected, address) = closed_port(1);
-        let failed = RejectedPing {
-            failure: Some(Failure::Status(503)),
-            ..closed_port(2).0
-        };
+        let failed = RejectedPing { failure: Some(Failure::Status(503)), ..closed_port(2).0 };
         rejections.add(rejected, address, Moment(8));
         rejections.add(failed, None, Moment(7));
         rejections.miss(ping(2, 7), address);
-        assert_eq!(
-            rejections.current(TargetIndex(2), 3, Moment(9)),
-            Some(failed)
-        );
+        assert_eq!(rejections.current(TargetIndex(2), 3, Moment(9)), Some(failed));
     }
 
     /// A host that limits its errors may always answer the pings to the same one of its targets.

@@ -141,12 +141,7 @@ impl Sessions {
         let epoch = Some(self.epoch(service)).filter(|&epoch| epoch != 0)?;
         let details = SessionDetails::clone(&self.details(service));
         let row = self.row(rows, service);
-        let NewestBeat {
-            at,
-            seq,
-            session,
-            time,
-        } = row.newest_beat();
+        let NewestBeat { at, seq, session, time } = row.newest_beat();
         Some(SavedSession {
             counts: self.counts(rows, service),
             at: Moment(at),
@@ -191,9 +186,7 @@ impl Sessions {
     pub fn set_silence(&self, service: ServiceIndex, silence: Option<CarriedSilence>, now: Moment) {
         let entry = &self.entries[service];
         entry.silence.store(silence.unwrap_or_default().0, Relaxed);
-        entry
-            .silence_at
-            .store(silence.map_or(0, |_| now.0), Relaxed);
+        entry.silence_at.store(silence.map_or(0, |_| now.0), Relaxed);
     }
 
     /// Returns the silence to carry into the next run at `now`, unless a beat has ended it.
@@ -301,9 +294,7 @@ impl Sessions {
 
     /// Sets [`Self::died_with_namesake`]. Only for the prober.
     pub fn set_died_with_namesake(&self, service: ServiceIndex) {
-        self.entries[service]
-            .died_with_namesake
-            .store(true, Relaxed);
+        self.entries[service].died_with_namesake.store(true, Relaxed);
     }
 
     /// Returns whether a service has been dead after the beats of a namesake had stopped.
@@ -363,13 +354,8 @@ mod tests {
         sessions.set_lost(service, 5);
         sessions.set_lost(service, 4);
         sessions.count_restart(service);
-        let told = |service| {
-            (
-                sessions.state(service),
-                sessions.lost(service),
-                sessions.restarts(service),
-            )
-        };
+        let told =
+            |service| (sessions.state(service), sessions.lost(service), sessions.restarts(service));
         assert_eq!(told(service), (State::Dead, 5, 1));
         sessions.clear(service);
         assert_eq!(told(service), told(ServiceIndex(0)));

@@ -157,12 +157,7 @@ mod tests {
             });
             // No more in flight than a window tells apart.
             for seq in 1..=PINGS {
-                let slowest = || {
-                    receivers
-                        .map(|received| received.load(Relaxed))
-                        .into_iter()
-                        .min()
-                };
+                let slowest = || receivers.map(|received| received.load(Relaxed)).into_iter().min();
                 while slowest() < Some(seq.saturating_sub(WINDOW / 2)) {
                     thread::yield_now();
                 }
@@ -171,11 +166,7 @@ mod tests {
         });
         assert_eq!((counted.into_inner(), row.received()), (PINGS, PINGS));
         for seq in PINGS - WINDOW + 1..=PINGS {
-            let late = if seq % 3 == 0 {
-                PingAnswer::Late
-            } else {
-                PingAnswer::Good
-            };
+            let late = if seq % 3 == 0 { PingAnswer::Late } else { PingAnswer::Good };
             assert_eq!(row.answer(seq), late);
         }
     }

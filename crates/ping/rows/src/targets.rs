@@ -97,10 +97,7 @@ pub struct TargetCounts {
 impl TargetStates {
     /// Creates it for `targets` targets, all pending.
     pub fn new(targets: u32) -> Self {
-        Self {
-            entries: Zeroed::new(targets as usize),
-            troubled: Marks::new(targets as usize),
-        }
+        Self { entries: Zeroed::new(targets as usize), troubled: Marks::new(targets as usize) }
     }
 
     /// Returns how many targets it can hold.
@@ -202,10 +199,7 @@ impl TargetStates {
     /// Returns how many of a target's pings were answered and lost, modulo 2^16.
     #[inline]
     pub fn tally(&self, target: TargetIndex) -> [u16; 2] {
-        self.entries[target]
-            .tally
-            .each_ref()
-            .map(|count| count.load(Relaxed))
+        self.entries[target].tally.each_ref().map(|count| count.load(Relaxed))
     }
 
     /// Adds pings to the loss history, see [`LossHistory::after`]. Only for the prober.
@@ -301,9 +295,7 @@ impl TargetStates {
     /// Forgets a target, because its number may be reused. Only for the prober.
     pub fn clear(&self, target: TargetIndex) {
         let entry = &self.entries[target];
-        entry
-            .ping_state
-            .store(PingState::default().to_bits(), Relaxed);
+        entry.ping_state.store(PingState::default().to_bits(), Relaxed);
         let TargetEntry {
             ping_state: _,
             // Each ping overwrites it.
@@ -370,10 +362,6 @@ mod tests {
         assert_eq!(boots, [0, 0, 0, 0, 0, 1, 1, 1, 2]);
         target_states.clear(target);
         target_states.see_boot(target, 5);
-        assert_eq!(
-            target_states.boots(target),
-            0,
-            "the first of another target"
-        );
+        assert_eq!(target_states.boots(target), 0, "the first of another target");
     }
 }

@@ -35,10 +35,7 @@ enum ClaimedSender {
 
 impl Default for WrongKeys {
     fn default() -> Self {
-        Self {
-            senders: Zeroed::new(SLOTS),
-            claims: Zeroed::new(SLOTS),
-        }
+        Self { senders: Zeroed::new(SLOTS), claims: Zeroed::new(SLOTS) }
     }
 }
 
@@ -83,16 +80,11 @@ mod tests {
 
     #[test]
     fn only_the_sender_is_remembered_and_only_for_a_minute() {
-        let (keys, at) = (WrongKeys::default(), |second: u64| {
-            Moment(second * 1_000_000_000)
-        });
+        let (keys, at) = (WrongKeys::default(), |second: u64| Moment(second * 1_000_000_000));
         let source = [192, 0, 2, 1].into();
         keys.add(source, 0, at(5));
         assert!(keys.has_name(0, at(65)) && !keys.has_name(0, at(66)));
-        assert_eq!(
-            [65, 66].map(|now| keys.name_at(source, at(now))),
-            [Some(0), None]
-        );
+        assert_eq!([65, 66].map(|now| keys.name_at(source, at(now))), [Some(0), None]);
         assert!(!(1..4 * SLOTS as u64).any(|other| keys.has_name(other, at(5))));
     }
 }

@@ -43,11 +43,7 @@ impl<T> Zeroed<T> {
         let memory = MmapOptions::new().len(bytes).no_reserve_swap().map_anon()?;
         // It fails on a kernel without huge pages.
         let _ = memory.advise_range(Advice::NoHugePage, 0, bytes.min(SMALL_PAGES));
-        Ok(Self {
-            memory: memory.into(),
-            len,
-            of: PhantomData,
-        })
+        Ok(Self { memory: memory.into(), len, of: PhantomData })
     }
 }
 

@@ -88,23 +88,13 @@ pub struct Violation {
 
 impl Promise {
     const fn broken(self, at: Seconds, text: String) -> Violation {
-        Violation {
-            at,
-            promise: self,
-            text,
-        }
+        Violation { at, promise: self, text }
     }
 }
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{} BREAKS {:?}: {}",
-            clock_time(self.at),
-            self.promise,
-            self.text
-        )
+        write!(f, "{} BREAKS {:?}: {}", clock_time(self.at), self.promise, self.text)
     }
 }
 
@@ -128,10 +118,7 @@ pub fn all(scenario: &Scenario, record: &Record) -> Vec<Violation> {
     found.extend(commands::check(&truth, &alerts, &record.commands));
     for start in [unended(&record.messages), record.commands.unended()].concat() {
         // A monitor cannot end what it has forgotten.
-        if !truth
-            .during(start.written()..=record.length)
-            .any(|facts| facts.has_amnesia)
-        {
+        if !truth.during(start.written()..=record.length).any(|facts| facts.has_amnesia) {
             let text = format!("nothing ends \"{start}\"");
             found.push(Promise::AlertsEnd.broken(record.length, text));
         }

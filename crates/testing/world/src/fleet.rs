@@ -20,12 +20,8 @@ pub const POSTGRES: usize = 1;
 pub const SHIPPER: usize = 2;
 pub const EXPORTER: usize = 3;
 /// By service, the program of its check, and the exit status while the service is stopped.
-pub const CHECKS: [Option<(&str, i32)>; SERVICES.len()] = [
-    None,
-    Some(("pg_isready", 2)),
-    Some(("check-queue", 11)),
-    Some(("scrape", 22)),
-];
+pub const CHECKS: [Option<(&str, i32)>; SERVICES.len()] =
+    [None, Some(("pg_isready", 2)), Some(("check-queue", 11)), Some(("scrape", 22))];
 /// How many places before a database its heir is in [`HOSTS`].
 const HEIR_OFFSET: usize = 3;
 
@@ -54,12 +50,7 @@ pub static HOSTS: LazyLock<Vec<Host>> = LazyLock::new(|| {
                     ("team", team),
                     ("env", if place < 3 { "prod" } else { "staging" }),
                 ];
-                hosts.push(Host {
-                    name,
-                    group,
-                    rack,
-                    labels,
-                });
+                hosts.push(Host { name, group, rack, labels });
             }
         }
     }

@@ -92,8 +92,7 @@ impl<'a> Machine<'a> {
         }
         let routes = |state: MonitorState| (state.unrouted, state.has(Fault::TunnelDown));
         if old.map(routes) != Some(routes(new)) {
-            self.network
-                .send_modify(|old| *old = links::network(&new, old).into());
+            self.network.send_modify(|old| *old = links::network(&new, old).into());
         }
         let is_reconfigured = old.map(|old| old.groups) != Some(new.groups);
         if is_reconfigured {
@@ -166,11 +165,7 @@ impl<'a> Machine<'a> {
         let (since, renamed) = (SystemTime::now(), state.lists.unwrap_or_default().renamed);
         let window = |host| MaintenanceWindow {
             id: format!("{}-{length}-{host}", clock::seconds()),
-            labels: [(
-                "target".into(),
-                fleet::name(host, fleet::has(renamed, host)),
-            )]
-            .into(),
+            labels: [("target".into(), fleet::name(host, fleet::has(renamed, host)))].into(),
             reason: "planned work".into(),
             since,
             until: since + Duration::from_secs(length.into()),
@@ -178,9 +173,6 @@ impl<'a> Machine<'a> {
             plan: None,
             list: None,
         };
-        process.enter(|| {
-            live.maintenance
-                .add_all(members(hosts).map(window).collect())
-        })
+        process.enter(|| live.maintenance.add_all(members(hosts).map(window).collect()))
     }
 }

@@ -65,11 +65,7 @@ pub struct Restart {
 impl fmt::Display for Restart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (host, service) = (&HOSTS[self.host].name, SERVICES[self.service]);
-        write!(
-            f,
-            "{} {host} runs on_failure of {service}",
-            clock_time(self.at)
-        )
+        write!(f, "{} {host} runs on_failure of {service}", clock_time(self.at))
     }
 }
 
@@ -84,26 +80,18 @@ pub struct Commands {
 
 impl Commands {
     pub fn lines(&self) -> impl Iterator<Item = String> {
-        [
-            ("sms", &self.sms),
-            ("failover", &self.failover),
-            ("revive", &self.revive),
-        ]
-        .into_iter()
-        .flat_map(|(name, all)| {
-            all.iter().map(move |message| {
-                let (
-                    time,
-                    Body {
-                        action, target, to, ..
-                    },
-                ) = (clock_time(message.received), &message.body);
-                format!(
-                    "{time} mon-{} runs {name} {action} to={to} [{target}]",
-                    message.monitor + 1
-                )
+        [("sms", &self.sms), ("failover", &self.failover), ("revive", &self.revive)]
+            .into_iter()
+            .flat_map(|(name, all)| {
+                all.iter().map(move |message| {
+                    let (time, Body { action, target, to, .. }) =
+                        (clock_time(message.received), &message.body);
+                    format!(
+                        "{time} mon-{} runs {name} {action} to={to} [{target}]",
+                        message.monitor + 1
+                    )
+                })
             })
-        })
     }
 
     pub fn unended(&self) -> Vec<&Message> {
@@ -129,23 +117,14 @@ impl Message {
     /// Returns when the monitor wrote the message. Retries can deliver it much later.
     pub fn written(&self) -> Seconds {
         let time = humantime::parse_rfc3339(&self.body.time).expect("a time in RFC 3339");
-        (time
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default()
-            .as_secs()
-            - EPOCH) as Seconds
+        (time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() - EPOCH) as Seconds
     }
 }
 
 impl fmt::Display for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} mon-{} ", clock_time(self.received), self.monitor + 1)?;
-        let Body {
-            target,
-            to,
-            incident,
-            ..
-        } = &self.body;
+        let Body { target, to, incident, .. } = &self.body;
         match incident {
             None if self.is_start() => write!(f, "restarts {target}"),
             None => write!(f, "releases {target}, which is {to}"),
@@ -171,9 +150,7 @@ pub fn unended(messages: &[Message]) -> Vec<&Message> {
     }
     // The spare group is empty in the healed world, and the monitors are right to keep saying so.
     let is_true = |notice: &Notice| {
-        notice
-            .summary
-            .contains(&format!("group {SPARE} has no targets"))
+        notice.summary.contains(&format!("group {SPARE} has no targets"))
             || notice.scope == format!("group={SPARE}") && notice.total == 0
     };
     last.into_values()

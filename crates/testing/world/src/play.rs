@@ -55,26 +55,15 @@ impl Record {
             .map(ToString::to_string)
             .chain(self.commands.lines())
             .chain(self.agent_restarts.iter().map(ToString::to_string))
-            .chain(changes(
-                &self.backends,
-                "the balancer drops",
-                "the balancer adds",
-            ))
-            .chain(changes(
-                &self.drained,
-                "the drain returns",
-                "the drain takes",
-            ))
+            .chain(changes(&self.backends, "the balancer drops", "the balancer adds"))
+            .chain(changes(&self.drained, "the drain returns", "the drain takes"))
     }
 }
 
 /// Describes when hosts leave and join a set that was sampled each second.
 fn changes(sets: &[Set], leave: &'static str, join: &'static str) -> impl Iterator<Item = String> {
     let changes = (1..).zip(sets.windows(2)).flat_map(move |(now, pair)| {
-        [
-            (now, leave, pair[0] & !pair[1]),
-            (now, join, pair[1] & !pair[0]),
-        ]
+        [(now, leave, pair[0] & !pair[1]), (now, join, pair[1] & !pair[0])]
     });
     changes
         .filter(|&(.., hosts)| hosts != 0)
@@ -83,9 +72,7 @@ fn changes(sets: &[Set], leave: &'static str, join: &'static str) -> impl Iterat
 
 pub fn play(scenario: &Scenario) -> Record {
     // A memory file system is several times faster.
-    let folder = tempfile::tempdir_in("/dev/shm")
-        .or_else(|_| tempfile::tempdir())
-        .unwrap();
+    let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
     let status = Command::new(env::current_exe().unwrap())
         .args(["--exact", "play::calm_world_sends_nothing", "--nocapture"])
         .env(SCENARIO, scenario.to_string())
@@ -102,10 +89,7 @@ pub fn play(scenario: &Scenario) -> Record {
 fn calm_world_sends_nothing() {
     let Ok(scenario) = env::var(SCENARIO) else {
         for settings in ["monitors=1", "monitors=3 observers=2"] {
-            let calm = Record {
-                length: MIN_AFTERMATH,
-                ..Record::default()
-            };
+            let calm = Record { length: MIN_AFTERMATH, ..Record::default() };
             assert_eq!(play(&settings.parse().unwrap()), calm, "{settings}");
         }
         return;
@@ -117,11 +101,7 @@ fn calm_world_sends_nothing() {
     panic::set_hook(Box::new(move |panic| {
         print_panic(panic);
         let (length, panic) = (clock::seconds(), Some(panic.to_string()));
-        exit_with(&Record {
-            length,
-            panic,
-            ..Record::default()
-        });
+        exit_with(&Record { length, panic, ..Record::default() });
     }));
     let scenario: Scenario = scenario.parse().unwrap();
     // A new thread draws the keys of its hash maps from the seed.

@@ -123,12 +123,7 @@ impl Settings {
 
     /// Returns the hosts that run an agent.
     pub fn agents(&self) -> Set {
-        *fleet::DATABASES
-            | if self.parent_agents {
-                *fleet::SWITCHES
-            } else {
-                0
-            }
+        *fleet::DATABASES | if self.parent_agents { *fleet::SWITCHES } else { 0 }
     }
 
     /// Returns the hosts of the elastic groups.
@@ -138,11 +133,7 @@ impl Settings {
     }
 
     pub fn min_up_of(&self, group: usize) -> Option<u32> {
-        Some(
-            self.min_up
-                .filter(|min| fleet::has(min.groups, group))?
-                .hosts,
-        )
+        Some(self.min_up.filter(|min| fleet::has(min.groups, group))?.hosts)
     }
 
     pub const fn is_majority(&self, monitors: Set) -> bool {

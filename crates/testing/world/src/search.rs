@@ -35,11 +35,7 @@ impl Trial {
             violations.extend(comparison.check(&record, &play(&comparison.alone)));
             violations.sort();
         }
-        Self {
-            violations,
-            scenario,
-            record,
-        }
+        Self { violations, scenario, record }
     }
 
     /// Simplifies the scenario for as long as it breaks the promise of its first violation.
@@ -48,21 +44,14 @@ impl Trial {
         // A success changes the list of candidates, so the search goes round until none is left.
         let (mut next, mut failures) = (0, 0);
         loop {
-            let first = self
-                .violations
-                .iter()
-                .find(|violation| violation.promise == promise);
+            let first = self.violations.iter().find(|violation| violation.promise == promise);
             let mut candidates = simpler(&self.scenario, first.map_or(0, |violation| violation.at));
             if failures >= candidates.len() {
                 return self;
             }
             next %= candidates.len();
             let trial = Self::of(candidates.swap_remove(next));
-            if trial
-                .violations
-                .iter()
-                .any(|found| found.promise == promise)
-            {
+            if trial.violations.iter().any(|found| found.promise == promise) {
                 (self, failures) = (trial, 0);
             } else {
                 (next, failures) = (next + 1, failures + 1);
@@ -77,9 +66,7 @@ impl fmt::Display for Trial {
         for message in self.record.lines() {
             writeln!(f, "> {message}")?;
         }
-        self.violations
-            .iter()
-            .try_for_each(|violation| writeln!(f, "> {violation}"))
+        self.violations.iter().try_for_each(|violation| writeln!(f, "> {violation}"))
     }
 }
 
@@ -128,15 +115,9 @@ fn simpler(scenario: &Scenario, failure: Seconds) -> Vec<Scenario> {
     add(&|new| (new.settings.report, new.settings.on_failure) = (None, false));
     for (index, event) in scenario.events.iter().enumerate() {
         let mut replace = |by: Event| add(&|new| new.events[index] = by.clone());
-        replace(Event {
-            times: event.times.div_ceil(2),
-            ..event.clone()
-        });
+        replace(Event { times: event.times.div_ceil(2), ..event.clone() });
         if event.length > 60 {
-            replace(Event {
-                length: event.length / 2,
-                ..event.clone()
-            });
+            replace(Event { length: event.length / 2, ..event.clone() });
         }
         if let Some(host) = members(event.hosts).nth(1)
             && let narrow = event.on_hosts(&HOSTS[host].name)

@@ -65,17 +65,11 @@ fn hosts(scenario: &Scenario, now: Seconds, monitor: usize, fault: Fault) -> Set
 }
 
 fn addresses(with: impl Fn(Fault) -> Set) -> Addresses {
-    Addresses {
-        second: with(Fault::Readdress),
-        inherited: heirs(with(Fault::ReuseAddress)),
-    }
+    Addresses { second: with(Fault::Readdress), inherited: heirs(with(Fault::ReuseAddress)) }
 }
 
 pub fn events_of(scenario: &Scenario, monitor: usize) -> impl Iterator<Item = &Event> {
-    scenario
-        .events
-        .iter()
-        .filter(move |event| has(event.monitors, monitor))
+    scenario.events.iter().filter(move |event| has(event.monitors, monitor))
 }
 
 impl State {
@@ -101,9 +95,7 @@ impl State {
             without_dns: with(Fault::NoDnsName),
             with_partial_dns: with(Fault::PartialDns),
             in_maintenance: with(Fault::Maintenance),
-            monitors: monitors
-                .map(|number| MonitorState::at(scenario, now, number))
-                .collect(),
+            monitors: monitors.map(|number| MonitorState::at(scenario, now, number)).collect(),
         }
     }
 
@@ -124,9 +116,7 @@ impl State {
     }
 
     pub fn monitors_where(&self, test: impl Fn(&MonitorState) -> bool) -> Set {
-        filter((1 << self.monitors.len()) - 1, |number| {
-            test(&self.monitors[number])
-        })
+        filter((1 << self.monitors.len()) - 1, |number| test(&self.monitors[number]))
     }
 
     /// Returns whether datagrams pass between two monitors.
@@ -145,10 +135,7 @@ impl MonitorState {
         let with = |fault| hosts(scenario, now, number, fault);
         let events = || events_of(scenario, number);
         let stale = events().filter(|event| event.fault == Fault::StaleLists);
-        let written = stale
-            .filter_map(|event| event.began(now, 0))
-            .min()
-            .unwrap_or(now);
+        let written = stale.filter_map(|event| event.began(now, 0)).min().unwrap_or(now);
         let listed_with = |fault| hosts(scenario, written, number, fault);
         let late = scenario.settings.lists_late;
         let are_late = events().any(|event| {
@@ -188,11 +175,7 @@ impl MonitorState {
 
     /// Returns the hosts to which this monitor has no path.
     pub const fn cut_off(&self) -> Set {
-        if self.has(Fault::LoseUplink) {
-            ALL
-        } else {
-            self.unrouted | self.blackholed
-        }
+        if self.has(Fault::LoseUplink) { ALL } else { self.unrouted | self.blackholed }
     }
 
     pub const fn reaches_pager(&self) -> bool {

@@ -12,11 +12,7 @@ use crate::{
 
 fn variable<T: std::str::FromStr>(name: &str) -> Option<T> {
     let value = env::var(name).ok().filter(|value| !value.is_empty())?;
-    Some(
-        value
-            .parse()
-            .unwrap_or_else(|_| panic!("invalid {name}: {value}")),
-    )
+    Some(value.parse().unwrap_or_else(|_| panic!("invalid {name}: {value}")))
 }
 
 /// Returns the scenarios that the options of `cargo xtask simulate` ask for. The options only skip
@@ -34,8 +30,7 @@ fn wanted_scenarios() -> impl Iterator<Item = Scenario> {
     let mut seeds = variable("HEARTPROBE_FIRST_SEED").unwrap_or(0)..;
     (0..variable("HEARTPROBE_SEEDS").unwrap_or(1)).map(move |_| {
         let mut next = seeds.by_ref().take(1_000_000).map(Scenario::random);
-        next.find(&is_wanted)
-            .expect("no seed has these faults and this many monitors")
+        next.find(&is_wanted).expect("no seed has these faults and this many monitors")
     })
 }
 
@@ -96,38 +91,22 @@ fn expectations(timeline: &str) -> Vec<&str> {
 
 /// Describes a trial in the form of the `expected` lines.
 fn outcome(trial: &Trial, expected: &[&str]) -> Vec<String> {
-    let broken = trial
-        .violations
-        .iter()
-        .map(|violation| format!("breaks {:?}", violation.promise));
-    let counted = expected
-        .iter()
-        .filter_map(|line| line.split_once(" times "));
+    let broken = trial.violations.iter().map(|violation| format!("breaks {:?}", violation.promise));
+    let counted = expected.iter().filter_map(|line| line.split_once(" times "));
     let counts = counted.map(|(_, text)| {
         let messages = trial.record.lines();
-        format!(
-            "{} times {text}",
-            messages.filter(|message| message.contains(text)).count()
-        )
+        format!("{} times {text}", messages.filter(|message| message.contains(text)).count())
     });
     broken.chain(counts).collect()
 }
 
 /// Plays the timelines of a folder whose positions are `wanted`, so that no test takes minutes.
 fn play_timelines(folder: &str, wanted: impl Fn(usize) -> bool) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("timelines")
-        .join(folder);
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("timelines").join(folder);
     let mut failures = Vec::new();
-    let files: BTreeSet<_> = fs::read_dir(folder)
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
-        .collect();
-    for (_, file) in files
-        .into_iter()
-        .enumerate()
-        .filter(|(position, _)| wanted(*position))
-    {
+    let files: BTreeSet<_> =
+        fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+    for (_, file) in files.into_iter().enumerate().filter(|(position, _)| wanted(*position)) {
         let text = fs::read_to_string(&file).unwrap();
         let trial = Trial::of(text.parse().unwrap());
         let expected = expectations(&text);
@@ -197,20 +176,10 @@ fn kill_just_after_a_page_neither_loses_nor_doubles_the_incident() {
     };
     search::for_each((0..6).map(scenario), |trial| {
         let messages = trial.record.messages.iter();
-        let notices: Vec<_> = messages
-            .filter(|message| message.body.incident.is_some())
-            .collect();
+        let notices: Vec<_> = messages.filter(|message| message.body.incident.is_some()).collect();
         let (page, last) = (notices[0], notices[notices.len() - 1]);
-        assert!(
-            page.is_page() && (45..59).contains(&page.received),
-            "no kill\n{trial}"
-        );
-        assert!(
-            notices
-                .iter()
-                .all(|message| message.body.target == page.body.target),
-            "{trial}"
-        );
+        assert!(page.is_page() && (45..59).contains(&page.received), "no kill\n{trial}");
+        assert!(notices.iter().all(|message| message.body.target == page.body.target), "{trial}");
         assert!(last.is_recovery() && trial.violations.is_empty(), "{trial}");
     });
 }

@@ -8,10 +8,7 @@ use super::*;
 use crate::{address::Address, index::ClassIndex};
 
 fn beat(seq: u32) -> Message {
-    Message {
-        session: seq ^ 0xff,
-        ..Message::beat(1, 2, seq, 9, u64::from(seq) << TIME_SHIFT)
-    }
+    Message { session: seq ^ 0xff, ..Message::beat(1, 2, seq, 9, u64::from(seq) << TIME_SHIFT) }
 }
 
 fn row(first: u32) -> Row {
@@ -25,41 +22,23 @@ fn row(first: u32) -> Row {
 #[test]
 fn row_keeps_the_newest_beat() {
     let row = row(1);
-    assert_eq!(
-        (row.session(), row.class(), row.identity()),
-        (9, ClassIndex(3), [1, 2])
-    );
+    assert_eq!((row.session(), row.class(), row.identity()), (9, ClassIndex(3), [1, 2]));
     assert_eq!(row.record_beat(&beat(5), 50), BeatFate::Ok);
     assert_eq!(row.record_beat(&beat(4), 60), BeatFate::Ok, "reordered");
-    let newest = NewestBeat {
-        at: 50,
-        seq: 5,
-        session: 5 ^ 0xff,
-        time: 5,
-    };
+    let newest = NewestBeat { at: 50, seq: 5, session: 5 ^ 0xff, time: 5 };
     assert_eq!((row.newest_beat(), row.received()), (newest, 3));
     row.close_session();
-    assert_eq!(
-        (row.session(), row.newest_beat()),
-        (0, newest),
-        "it is known on"
-    );
+    assert_eq!((row.session(), row.newest_beat()), (0, newest), "it is known on");
 }
 
 #[test]
 fn reused_row_forgets_its_previous_owner() {
     let row = row(7);
     row.clear();
-    row.assign(
-        Some((Address::from_v4([192, 0, 2, 1]), 4862)),
-        ClassIndex(1),
-    );
+    row.assign(Some((Address::from_v4([192, 0, 2, 1]), 4862)), ClassIndex(1));
     assert_eq!((row.sent(), row.pong(), row.received()), (0, (0, 0), 0));
     row.assign_service([3, 4]);
-    assert_eq!(
-        (row.newest_beat().at, row.newest_beat().time, row.session()),
-        (0, 0, 0)
-    );
+    assert_eq!((row.newest_beat().at, row.newest_beat().time, row.session()), (0, 0, 0));
 }
 
 #[test]
@@ -78,11 +57,7 @@ fn resumed_session_rejects_earlier_beats() {
     row.close_session();
     row.resume_session(&beat(5), 9);
     for seq in 1..=5 {
-        assert_eq!(
-            row.record_beat(&beat(seq), 10),
-            BeatFate::Duplicate,
-            "{seq}"
-        );
+        assert_eq!(row.record_beat(&beat(seq), 10), BeatFate::Duplicate, "{seq}");
     }
     assert_eq!(row.record_beat(&beat(6), 11), BeatFate::Ok);
     assert_eq!((row.received(), row.gaps(5)), (4, 0));

@@ -40,9 +40,7 @@ fn other_commands_can_ask_the_same_monitor() {
     let file = folder.path().join("ann's client.yml");
     fs::write(&file, "authorization: {credentials: sesame}").unwrap();
     let options = |url: &str, http_config: Option<&PathBuf>| {
-        let client = ClientArgs {
-            http_config: http_config.cloned(),
-        };
+        let client = ClientArgs { http_config: http_config.cloned() };
         let url = url.parse().unwrap();
         MonitorArgs { url, client }.client().unwrap().options
     };

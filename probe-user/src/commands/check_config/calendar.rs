@@ -24,10 +24,8 @@ pub(super) fn write(
     let mut search = TargetSearch::new(fleet);
     let mut windows =
         vec![["maintenance", "hosts", "targets", "lasts", "next times"].map(str::to_owned)];
-    for (window, repeat) in config
-        .maintenance
-        .iter()
-        .filter_map(|window| Some((window, window.repeat()?)))
+    for (window, repeat) in
+        config.maintenance.iter().filter_map(|window| Some((window, window.repeat()?)))
     {
         let targets = window.targets(&mut search).len();
         let next = repeat.cron.next_times(now);
@@ -46,14 +44,9 @@ pub(super) fn write(
             warnings.push(format!("maintenance {}: {doubt}", window.id));
         }
         if targets == 0 {
-            warnings.push(format!(
-                "maintenance {} matches no target; check its hosts",
-                window.id
-            ));
+            warnings.push(format!("maintenance {} matches no target; check its hosts", window.id));
         } else if first.is_some_and(|first| {
-            window
-                .occurrence(first.until)
-                .is_some_and(|next| next.since <= first.until)
+            window.occurrence(first.until).is_some_and(|next| next.since <= first.until)
         }) {
             warnings.push(format!("maintenance {} begins again before it ends; check its cron expression and duration", window.id));
         }
@@ -64,7 +57,5 @@ pub(super) fn write(
         writeln!(f)?;
         write_table(f, &windows, Alignment::Left)?;
     }
-    warnings
-        .iter()
-        .try_for_each(|warning| writeln!(f, "warning: {warning}"))
+    warnings.iter().try_for_each(|warning| writeln!(f, "warning: {warning}"))
 }

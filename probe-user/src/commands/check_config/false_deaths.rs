@@ -10,18 +10,10 @@ use heartprobe_values::{
 
 /// Writes a line for each pinged class. `hosts` has the number of IPv4 and IPv6 hosts of each.
 pub fn write(f: &mut fmt::Formatter<'_>, config: &Config, hosts: &[[u64; 2]]) -> fmt::Result {
-    let headings = [
-        "group",
-        "dead within",
-        "retries",
-        "false deaths a year at 1 % loss",
-        "at 10 % loss",
-    ];
+    let headings =
+        ["group", "dead within", "retries", "false deaths a year at 1 % loss", "at 10 % loss"];
     let mut rows = vec![headings.map(str::to_owned)];
-    let classes = config
-        .classes
-        .iter()
-        .zip(hosts.iter().map(|[v4, v6]| v4 + v6));
+    let classes = config.classes.iter().zip(hosts.iter().map(|[v4, v6]| v4 + v6));
     for (class, hosts) in classes.filter(|(class, hosts)| class.pinged && *hosts > 0) {
         let [light, heavy] =
             [0.01, 0.1].map(|loss| rounded(class.false_deaths_a_year(loss) * hosts as f64));

@@ -19,9 +19,7 @@ pub(super) fn warnings(settings: &IncidentSettings, fleet: &Fleet) -> Vec<String
         }
     }
     if let Some(label) = &settings.owner_label
-        && fleet
-            .iter()
-            .all(|(_, target)| fleet.label_of(target, label).is_none())
+        && fleet.iter().all(|(_, target)| fleet.label_of(target, label).is_none())
     {
         warnings.push(format!(
             "incidents.owner_label: no target has the label {label}, so one owner's page can cover another's hosts; check its spelling"

@@ -31,10 +31,8 @@ pub fn check(config: &Config, file: &Path, lists: &[ReadList]) -> anyhow::Result
     // A lookup that hangs is not waited for.
     runtime.shutdown_background();
 
-    let failures: BTreeMap<_, _> = answers
-        .iter()
-        .filter_map(|(&name, answer)| Some((name, answer.as_ref().err()?)))
-        .collect();
+    let failures: BTreeMap<_, _> =
+        answers.iter().filter_map(|(&name, answer)| Some((name, answer.as_ref().err()?))).collect();
     let is_answer = |failure: &Unresolved| !matches!(failure, Unresolved::NoAnswer(_));
     let mut lines: Vec<String> = names
         .iter()
@@ -46,9 +44,7 @@ pub fn check(config: &Config, file: &Path, lists: &[ReadList]) -> anyhow::Result
         .collect();
     for (file, targets) in files {
         lines.extend(
-            targets
-                .iter()
-                .filter_map(|target| lacks_family(config, file, target, &answers)),
+            targets.iter().filter_map(|target| lacks_family(config, file, target, &answers)),
         );
     }
     let silent = || failures.iter().filter(|(_, failure)| !is_answer(failure));
@@ -59,11 +55,7 @@ pub fn check(config: &Config, file: &Path, lists: &[ReadList]) -> anyhow::Result
             summary(silent().map(|(name, failure)| (*name, *failure)))
         ));
     }
-    if lines.is_empty() {
-        Ok(())
-    } else {
-        Err(Errors(lines).into())
-    }
+    if lines.is_empty() { Ok(()) } else { Err(Errors(lines).into()) }
 }
 
 /// Returns the error for a target whose name has addresses, but none of the family that its group asks for.
@@ -83,11 +75,7 @@ fn lacks_family(
         .ok()
         .filter(|found| class.pinged && found.doubt.is_none())?;
     let is_lacking = !found.addresses.iter().any(|&ip| class.family.admits(ip));
-    let record = if class.family == AddressFamily::Ipv4 {
-        "A"
-    } else {
-        "AAAA"
-    };
+    let record = if class.family == AddressFamily::Ipv4 { "A" } else { "AAAA" };
     let (file, Place { line, column }) = (file.display(), target.place);
     is_lacking.then(|| format!("{file}:{line}:{column}: target {name}: no {record} record, which address_family or source_address demands"))
 }
@@ -95,10 +83,8 @@ fn lacks_family(
 /// Returns the answer for each name.
 async fn look_up(names: BTreeSet<&str>) -> BTreeMap<&str, LookupResult> {
     let system = System::read();
-    let mut answers: BTreeMap<_, _> = names
-        .iter()
-        .map(|&name| (name, Err(system.silent())))
-        .collect();
+    let mut answers: BTreeMap<_, _> =
+        names.iter().map(|&name| (name, Err(system.silent()))).collect();
     let mut lookups = stream::iter(names)
         .map(|name| {
             let system = &system;

@@ -33,12 +33,7 @@ impl NetworkCost {
         }
         let [mut scheduled, mut confirming, mut retries] = [Traffic::default(); 3];
         let (mut flows, mut ports) = ([0.0; 2], HashMap::new());
-        for (class, [v4, v6]) in fleet
-            .classes
-            .iter()
-            .zip(hosts)
-            .filter(|(class, _)| class.pinged)
-        {
+        for (class, [v4, v6]) in fleet.classes.iter().zip(hosts).filter(|(class, _)| class.pinged) {
             let (each, plan) = (Traffic::of_each(v4, v6), class.retry_plan(0.0));
             let retry_time = Duration::from_nanos(plan.duration()).max(class.interval);
             scheduled = scheduled + each * class.ping_rate();
@@ -53,17 +48,10 @@ impl NetworkCost {
                     .or_insert_with(|| ports_used(paths, class, FLOW_TIMEOUT));
                 [pings.min(paths.into()), f64::from(*used)]
             };
-            flows = [
-                flows[0] + normal * each.packets,
-                flows[1] + silent * each.packets,
-            ];
+            flows = [flows[0] + normal * each.packets, flows[1] + silent * each.packets];
         }
         let granted = (RetryBudget::rate(scheduled.packets) / retries.packets).min(1.0);
-        Self {
-            sent: [scheduled, scheduled + confirming + retries * granted],
-            flows,
-            on_link,
-        }
+        Self { sent: [scheduled, scheduled + confirming + retries * granted], flows, on_link }
     }
 }
 
@@ -85,22 +73,13 @@ impl fmt::Display for NetworkCost {
                 "network load",
                 ["normally, if all answer", "peak if all hosts are silent"].map(str::to_owned),
             ),
-            row(
-                "pings and SYNs, one direction",
-                self.sent.map(|sent| sent.to_string()),
-            ),
+            row("pings and SYNs, one direction", self.sent.map(|sent| sent.to_string())),
             row(&flows, self.flows.map(|flows| flows.ceil().to_string())),
-            row(
-                "ARP and NDP requests",
-                requests.map(|rate| format!("{rate:.1}/s")),
-            ),
+            row("ARP and NDP requests", requests.map(|rate| format!("{rate:.1}/s"))),
         ];
         writeln!(f)?;
         write_table(f, &rows, Alignment::Right)?;
-        writeln!(
-            f,
-            "not counted: witnesses, ARP for DNS names, and the ARP checks of raw frames"
-        )?;
+        writeln!(f, "not counted: witnesses, ARP for DNS names, and the ARP checks of raw frames")?;
         if self.on_link > 0 {
             writeln!(
                 f,
@@ -141,14 +120,7 @@ mod tests {
 
     #[test]
     fn each_connection_is_a_flow() {
-        let text = printed(
-            10,
-            Class {
-                probe: Probe::Tcp,
-                retries: false,
-                ..Class::default()
-            },
-        );
+        let text = printed(10, Class { probe: Probe::Tcp, retries: false, ..Class::default() });
         assert!(text.contains("120 s 240 240"), "{text}");
         assert_eq!(text.matches("2.0 packets/s").count(), 2, "{text}");
     }

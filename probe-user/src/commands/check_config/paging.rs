@@ -23,30 +23,20 @@ pub(super) fn write(f: &mut fmt::Formatter<'_>, config: &Config) -> fmt::Result 
         *hosts += 1;
         waits.insert([class.incident_after, class.shared_incident_after]);
     }
-    let discovered: HashSet<_> = config
-        .sources
-        .iter()
-        .map(|source| source.group().to_string())
-        .collect();
+    let discovered: HashSet<_> =
+        config.sources.iter().map(|source| source.group().to_string()).collect();
     let headings = ["group", "incident_after", "shared_incident_after", "min_up"];
     let (mut rows, mut warnings) = (vec![headings.map(str::to_owned)], Vec::new());
     for (group, (hosts, waits)) in config.groups.iter().zip(groups) {
         let name = &*group.name;
-        let min_up = group
-            .min_up
-            .map_or_else(|| "-".to_owned(), |min| min.hosts.to_string());
+        let min_up = group.min_up.map_or_else(|| "-".to_owned(), |min| min.hosts.to_string());
         for &[own, shared] in &waits {
             if group.min_up.is_some() || own + shared > Duration::ZERO {
                 rows.push([name.to_owned(), show(own), show(shared), min_up.clone()]);
             }
         }
         if let Some(min) = group.min_up.filter(|_| hosts == 0) {
-            rows.push([
-                name.to_owned(),
-                show(min.after),
-                "-".to_owned(),
-                min_up.clone(),
-            ]);
+            rows.push([name.to_owned(), show(min.after), "-".to_owned(), min_up.clone()]);
         }
         // Discovery may list further hosts later.
         if group.min_up.is_some_and(|min| min.hosts as usize > hosts) && !discovered.contains(name)
@@ -59,12 +49,7 @@ pub(super) fn write(f: &mut fmt::Formatter<'_>, config: &Config) -> fmt::Result 
         }
     }
     // One urgent group may well override only incident_after.
-    let classes = || {
-        config
-            .classes
-            .iter()
-            .filter(|class| !class.shared_incident_after.is_zero())
-    };
+    let classes = || config.classes.iter().filter(|class| !class.shared_incident_after.is_zero());
     if classes().next().is_some() && classes().all(|class| class.incident_after.is_zero()) {
         warnings.push(
             "shared_incident_after has no effect without incident_after; set that too".to_owned(),
@@ -74,7 +59,5 @@ pub(super) fn write(f: &mut fmt::Formatter<'_>, config: &Config) -> fmt::Result 
         writeln!(f)?;
         write_table(f, &rows, Alignment::Right)?;
     }
-    warnings
-        .iter()
-        .try_for_each(|warning| writeln!(f, "warning: {warning}"))
+    warnings.iter().try_for_each(|warning| writeln!(f, "warning: {warning}"))
 }

@@ -24,8 +24,5 @@ pub fn write(f: &mut fmt::Formatter<'_>, config: &Config) -> fmt::Result {
         }
     }
     let (parts, detail) = (parts.join(", "), detail.name());
-    writeln!(
-        f,
-        "series in Prometheus: {parts} (metrics.detail: {detail})"
-    )
+    writeln!(f, "series in Prometheus: {parts} (metrics.detail: {detail})")
 }

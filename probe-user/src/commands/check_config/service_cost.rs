@@ -30,10 +30,7 @@ pub fn describe(services: usize, rate: f64) -> Option<String> {
 fn cost_is_told_once_it_is_noticeable() {
     assert_eq!(describe(100, 20.0), None);
     let of_small = describe(10_000, 2_000.0).unwrap();
-    assert!(
-        of_small.ends_with("5 MB, and up to 2 % of a core"),
-        "{of_small}"
-    );
+    assert!(of_small.ends_with("5 MB, and up to 2 % of a core"), "{of_small}");
     let of_large = describe(1_000_000, 200_000.0).unwrap();
     for part in ["500 MB", "30 % of a core", "200 % of one thread"] {
         assert!(of_large.contains(part), "{of_large}");

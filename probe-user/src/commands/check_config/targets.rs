@@ -36,9 +36,7 @@ impl fmt::Display for TargetTable<'_> {
         sort_by_rank(&mut targets, |target| fleet.class_of(target).group.into());
         rows.extend(targets.into_iter().map(|target| {
             let labels = fleet.labels_of(target).iter();
-            let labels: Vec<_> = labels
-                .map(|(name, value)| format!("{name}={value}"))
-                .collect();
+            let labels: Vec<_> = labels.map(|(name, value)| format!("{name}={value}")).collect();
             let ip = target.address.map(|at| at.ip().to_string());
             let address = ip.or_else(|| target.host_name().map(str::to_owned));
             [

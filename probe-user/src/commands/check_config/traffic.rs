@@ -32,10 +32,7 @@ impl Traffic {
 
     /// Returns one IP packet of this size a second.
     pub fn of_size(bytes: u16) -> Self {
-        Self {
-            packets: 1.0,
-            bits: (8 * (usize::from(bytes) + ETHERNET)) as f64,
-        }
+        Self { packets: 1.0, bits: (8 * (usize::from(bytes) + ETHERNET)) as f64 }
     }
 
     /// Returns what each of these hosts has of it in a month of 30 days, as text.
@@ -58,10 +55,7 @@ impl Mul<f64> for Traffic {
     type Output = Self;
 
     fn mul(self, times: f64) -> Self {
-        Self {
-            packets: self.packets * times,
-            bits: self.bits * times,
-        }
+        Self { packets: self.packets * times, bits: self.bits * times }
     }
 }
 
@@ -69,10 +63,7 @@ impl Add for Traffic {
     type Output = Self;
 
     fn add(self, other: Self) -> Self {
-        Self {
-            packets: self.packets + other.packets,
-            bits: self.bits + other.bits,
-        }
+        Self { packets: self.packets + other.packets, bits: self.bits + other.bits }
     }
 }
 
@@ -85,10 +76,8 @@ impl Sum for Traffic {
 impl fmt::Display for Traffic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let units = [(1e9, "Gbit/s"), (1e6, "Mbit/s"), (1e3, "kbit/s")];
-        let (unit, name) = units
-            .into_iter()
-            .find(|(unit, _)| self.bits >= *unit)
-            .unwrap_or((1.0, "bit/s"));
+        let (unit, name) =
+            units.into_iter().find(|(unit, _)| self.bits >= *unit).unwrap_or((1.0, "bit/s"));
         let bits = self.bits / unit;
         write!(f, "{:.1} packets/s, {bits:.1} {name}", self.packets)
     }

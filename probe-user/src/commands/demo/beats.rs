@@ -13,10 +13,7 @@ use super::{
     story::Scene,
 };
 
-const BACKUP_HOST: Host = Host {
-    rack: 1,
-    slot: *DB.end(),
-};
+const BACKUP_HOST: Host = Host { rack: 1, slot: *DB.end() };
 const CHECK_TIMEOUT_MILLIS: u32 = 1_000;
 const BACKUP_MILLIS: u32 = 800;
 const BACKUP_OUTPUT: &str = "dumping table customers\ndumping table orders\n\
@@ -36,11 +33,7 @@ impl Beats {
         let (seq, service, now) = (self.seq, identity("postgres"), clock::monotonic().0);
         let beats = Host::all(DB).flat_map(|host| {
             let beat = Message::beat(identity(&host.to_string()), service, seq, 1, now);
-            let messages = if scene.hangs(host) {
-                timeout_notes(&beat)
-            } else {
-                vec![beat]
-            };
+            let messages = if scene.hangs(host) { timeout_notes(&beat) } else { vec![beat] };
             messages.into_iter().map(move |message| (host, message))
         });
         let reports = self.backup(scene == Scene::BackupFails).into_iter();

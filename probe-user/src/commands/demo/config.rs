@@ -21,16 +21,10 @@ const DRAINED_TEMPLATE: &str = "{% for group in groups %}{% for host in group.ou
 pub fn write_config(folder: &Path, addresses: &Addresses, key: [u8; 16]) -> io::Result<PathBuf> {
     let mut options = File::options();
     options.write(true).create_new(true).mode(0o600);
-    options
-        .open(folder.join("key"))?
-        .write_all(keys::format(key).as_bytes())?;
+    options.open(folder.join("key"))?.write_all(keys::format(key).as_bytes())?;
 
     // The monitor attaches nothing to `lo`, so it need not load its programs.
-    let xdp = if addresses.hosts.is_loopback() {
-        "off"
-    } else {
-        "auto"
-    };
+    let xdp = if addresses.hosts.is_loopback() { "off" } else { "auto" };
     let mut config = include_str!("heartprobe.yml")
         .replace("$xdp", xdp)
         .replace("$ping_port", &addresses.ping_port.to_string())

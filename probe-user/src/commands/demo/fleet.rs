@@ -16,12 +16,8 @@ pub const CACHE: RangeInclusive<u8> = 69..=76;
 pub const DB: RangeInclusive<u8> = 77..=80;
 const SWITCH: RangeInclusive<u8> = 81..=81;
 
-pub const GROUPS: [(&str, RangeInclusive<u8>); 4] = [
-    ("web", WEB),
-    ("cache", CACHE),
-    ("db", DB),
-    ("switch", SWITCH),
-];
+pub const GROUPS: [(&str, RangeInclusive<u8>); 4] =
+    [("web", WEB), ("cache", CACHE), ("db", DB), ("switch", SWITCH)];
 
 /// A host, by its rack and its slot there. Both count from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -61,9 +61,7 @@ impl HostsThread {
 
     pub fn stop(self) -> io::Result<()> {
         drop(self.stop);
-        self.thread
-            .join()
-            .unwrap_or_else(|panic| resume_unwind(panic))
+        self.thread.join().unwrap_or_else(|panic| resume_unwind(panic))
     }
 }
 
@@ -101,11 +99,7 @@ impl Hosts {
             if now >= next_beats {
                 next_beats = now + BEAT_INTERVAL_NS;
                 for (host, beat) in beats.messages(scene) {
-                    self.send(
-                        host,
-                        self.addresses.beats,
-                        &beat.encode(&self.key).to_bytes(),
-                    );
+                    self.send(host, self.addresses.beats, &beat.encode(&self.key).to_bytes());
                 }
             }
             if now >= next_mesh {
@@ -124,26 +118,15 @@ impl Hosts {
         let Some(host) = host.filter(|&host| !scene.is_down(host)) else {
             return;
         };
-        let reflector = Reflector {
-            keys: [self.key; 2],
-            health: health(host, scene),
-            ..Reflector::default()
-        };
+        let reflector =
+            Reflector { keys: [self.key; 2], health: health(host, scene), ..Reflector::default() };
         let ping = Packet::from_bytes(datagram.bytes).ok();
         let to = datagram.source;
         match ping.and_then(|ping| reflector.answer(&ping, 0, 0).ok()) {
             Some(pong) => {
                 let due = datagram.received + rand::random_range(host.delay(is_rerouted));
                 let place = self.delayed.partition_point(|reply| reply.due <= due);
-                self.delayed.insert(
-                    place,
-                    DelayedReply {
-                        due,
-                        from: host,
-                        to,
-                        pong,
-                    },
-                );
+                self.delayed.insert(place, DelayedReply { due, from: host, to, pong });
             }
             None => {
                 if let Some(answer) = self.mesh.answer(host, datagram.bytes, to) {
@@ -160,11 +143,7 @@ impl Hosts {
 
 /// Returns a host's CPU and memory load as a pong has them, in hundredths of a percent.
 fn health(host: Host, scene: Scene) -> u32 {
-    let cpu = if scene == Scene::Overload(host) {
-        99
-    } else {
-        10 + host.slot % 40
-    };
+    let cpu = if scene == Scene::Overload(host) { 99 } else { 10 + host.slot % 40 };
     let memory = 30 + host.rack % 40;
     (u32::from(cpu) * 100) << 16 | (u32::from(memory) * 100)
 }

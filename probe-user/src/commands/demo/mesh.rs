@@ -45,22 +45,13 @@ impl Transport for Round<'_> {
 impl MeshAgents {
     pub fn new(addresses: Addresses, key: Key) -> Self {
         let agent = |host| (host, MeshAgent::new(Some(Key::from_bytes(rand::random()))));
-        Self {
-            agents: Host::all(CACHE).map(agent).collect(),
-            addresses,
-            keys: [key; 2],
-        }
+        Self { agents: Host::all(CACHE).map(agent).collect(), addresses, keys: [key; 2] }
     }
 
     /// Returns a host's answer to a datagram that is not a ping.
     pub fn answer(&mut self, host: Host, bytes: &[u8], monitor: SocketAddr) -> Option<Vec<u8>> {
         let (header, body, key) = wire::decode(bytes, &self.keys).ok()?;
-        let route = Route {
-            socket: 0,
-            monitor,
-            local: Some(self.addresses.of(host)),
-            key,
-        };
+        let route = Route { socket: 0, monitor, local: Some(self.addresses.of(host)), key };
         let agent = self.agents.get_mut(&host)?;
         agent.hear((header, body), route, clock::monotonic(), |_| true)
     }
@@ -71,11 +62,7 @@ impl MeshAgents {
             if scene.is_down(host) || agent.next_round().is_none_or(|due| due > now) {
                 continue;
             }
-            let mut round = Round {
-                now,
-                pings: Vec::new(),
-                outbox,
-            };
+            let mut round = Round { now, pings: Vec::new(), outbox };
             agent.round(now, &self.keys, &mut round);
             for ping in round.pings {
                 let peer = self.addresses.host_at(ping.to.ip());

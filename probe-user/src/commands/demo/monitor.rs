@@ -29,11 +29,7 @@ pub fn start(
         OsStr::new("--storage.path"),
         storage.as_os_str(),
     ])?;
-    let narrator = Narrator {
-        story,
-        ebpf_obstacle: network.ebpf_obstacle(),
-        recorder: None,
-    };
+    let narrator = Narrator { story, ebpf_obstacle: network.ebpf_obstacle(), recorder: None };
     let monitor = network.at_monitor(|| {
         MonitorThread::start(listener, |mut embedding| {
             embedding.features.0.push(Box::new(narrator));

@@ -70,9 +70,7 @@ impl DemoNetwork {
             Self::Private(pair) => (pair.far.enter(bind)?, PRIVATE_HOSTS, VethPair::NEAR_ADDRESS),
             Self::Loopback(_) => (bind()?, LOOPBACK_HOSTS, Ipv4Addr::LOCALHOST),
         };
-        let free_port = self
-            .at_monitor(|| UdpSocket::bind(any)?.local_addr())??
-            .port();
+        let free_port = self.at_monitor(|| UdpSocket::bind(any)?.local_addr())??.port();
         let addresses = Addresses {
             hosts,
             ping_port: socket.local_addr()?.port(),

@@ -41,14 +41,9 @@ pub async fn print(api: &ApiClient, story: &Story) -> anyhow::Result<()> {
 
         let all: u64 = State::ALL.map(|state| fleet.targets(state)).iter().sum();
         let timing = fleet.timing.iter();
-        let mut lines: Vec<_> = timing
-            .map(|timing| format!("Replies are {timing}"))
-            .collect();
+        let mut lines: Vec<_> = timing.map(|timing| format!("Replies are {timing}")).collect();
         lines.push(story.scene().to_string());
-        lines.push(format!(
-            "    {} of {all} hosts are up",
-            fleet.targets(State::Up)
-        ));
+        lines.push(format!("    {} of {all} hosts are up", fleet.targets(State::Up)));
         for line in lines.iter().filter(|line| !last_lines.contains(*line)) {
             print(line)?;
         }
@@ -71,11 +66,7 @@ pub async fn print(api: &ApiClient, story: &Story) -> anyhow::Result<()> {
         let mut ended = std::mem::take(&mut open_scopes);
         for incident in fleet.incidents {
             if ended.remove(&incident.id).is_none() {
-                print(&format!(
-                    "    {} incident: {}",
-                    incident.severity.name(),
-                    incident.summary
-                ))?;
+                print(&format!("    {} incident: {}", incident.severity.name(), incident.summary))?;
             }
             open_scopes.insert(incident.id, incident.subject);
         }

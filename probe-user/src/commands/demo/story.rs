@@ -43,10 +43,7 @@ pub struct Story {
 
 impl Story {
     pub const fn new(folder: PathBuf) -> Self {
-        Self {
-            begun: OnceLock::new(),
-            folder,
-        }
+        Self { begun: OnceLock::new(), folder }
     }
 
     pub fn begin(&self) {
@@ -54,9 +51,7 @@ impl Story {
     }
 
     pub fn seconds(&self) -> u64 {
-        self.begun
-            .get()
-            .map_or(0, |begin| begin.elapsed().as_secs())
+        self.begun.get().map_or(0, |begin| begin.elapsed().as_secs())
     }
 
     pub fn is_rerouted(&self) -> bool {
@@ -80,10 +75,8 @@ impl Scene {
     fn at(seconds: u64) -> Self {
         // Each round hits other racks, or the monitor would report their hosts as flapping.
         let rack = |first: u64| ((first - 1 + seconds / ROUND) % u64::from(RACKS)) as u8 + 1;
-        let host = |first, slots: RangeInclusive<u8>| Host {
-            rack: rack(first),
-            slot: *slots.start(),
-        };
+        let host =
+            |first, slots: RangeInclusive<u8>| Host { rack: rack(first), slot: *slots.start() };
         match seconds % ROUND {
             0..7 => Self::Healthy,
             7..27 => Self::RackDown(rack(7)),
@@ -125,18 +118,16 @@ impl fmt::Display for Scene {
                 f,
                 "1/6 The switch of rack r{rack:02} fails. 81 hosts fall silent: one incident, not 81."
             ),
-            Self::RackBack(rack) => write!(
-                f,
-                "1/6 The switch of rack r{rack:02} is back, and its incident ends."
-            ),
+            Self::RackBack(rack) => {
+                write!(f, "1/6 The switch of rack r{rack:02} is back, and its incident ends.")
+            }
             Self::Reroute => write!(
                 f,
                 "2/6 A reroute takes site {REROUTED_SITE} from 12 to 240 ms: a warning, and no page."
             ),
-            Self::Reboot(host) => write!(
-                f,
-                "{host} reboots. It has five minutes to come back, so nobody is paged."
-            ),
+            Self::Reboot(host) => {
+                write!(f, "{host} reboots. It has five minutes to come back, so nobody is paged.")
+            }
             Self::ServiceHangs(host) => write!(
                 f,
                 "3/6 Postgres hangs on {host}. Two rules watch for that: drain and restart."
@@ -145,10 +136,9 @@ impl fmt::Display for Scene {
                 f,
                 "3/6 Postgres works again on {host}. Its history shows what the rules did."
             ),
-            Self::Overload(host) => write!(
-                f,
-                "4/6 Postgres is back. {host} runs out of CPU: a warning, and no page."
-            ),
+            Self::Overload(host) => {
+                write!(f, "4/6 Postgres is back. {host} runs out of CPU: a warning, and no page.")
+            }
             Self::Partition(rack) => write!(
                 f,
                 "5/6 Rack r{rack:02} is cut off from other racks. Only pings between hosts show it."
@@ -171,10 +161,7 @@ mod tests {
 
     #[test]
     fn every_caption_fits_the_smallest_terminal() {
-        let host = Host {
-            rack: 1,
-            slot: *DB.start(),
-        };
+        let host = Host { rack: 1, slot: *DB.start() };
         let restarted = Scene::ServiceRestarted(host);
         for scene in (0..ROUND).map(Scene::at).chain([restarted]) {
             assert!(scene.to_string().len() < 80, "{scene}");
@@ -188,10 +175,7 @@ mod tests {
             let deaths = (1..100 * ROUND).filter(|&second| is_down(second) && !is_down(second - 1));
             let deaths: Vec<_> = deaths.collect();
             assert!(deaths.len() > 1, "{host}");
-            assert!(
-                deaths.is_sorted_by(|a, b| b / ROUND - a / ROUND >= 5),
-                "{host}: {deaths:?}"
-            );
+            assert!(deaths.is_sorted_by(|a, b| b / ROUND - a / ROUND >= 5), "{host}: {deaths:?}");
         }
     }
 }

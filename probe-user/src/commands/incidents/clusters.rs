@@ -15,9 +15,7 @@ pub(super) fn text(page: &ArchivedIncidents) -> String {
     let now = ZonedDateTime::now();
     let mut rows = vec![with_cluster("cluster", head(&now))];
     rows.extend(
-        incidents
-            .into_iter()
-            .map(|one| with_cluster(&one.cluster, row(&one.incident, &now))),
+        incidents.into_iter().map(|one| with_cluster(&one.cluster, row(&one.incident, &now))),
     );
     table(&rows, page.next.is_some())
 }

@@ -44,35 +44,21 @@ pub(super) fn text(incident: &IncidentDetail, now: &ZonedDateTime) -> String {
 fn facts(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> {
     let (report, evidence) = (&incident.report, &incident.report.evidence);
     let references = |all: &[Reference]| {
-        let all = all
-            .iter()
-            .map(|one| format!("{} ({})", subject(&one.scope, one.ambiguous), one.id));
+        let all =
+            all.iter().map(|one| format!("{} ({})", subject(&one.scope, one.ambiguous), one.id));
         Some(all.collect::<Vec<_>>().join(", "))
     };
     let parent = evidence.parent.as_ref().map(|parent| {
         let behind = hosts(evidence.behind);
-        format!(
-            "{}/{}, with {behind} behind it",
-            parent.group, parent.target
-        )
+        format!("{}/{}, with {behind} behind it", parent.group, parent.target)
     });
     let elsewhere = evidence.elsewhere.filter(|&[_, all]| all > 0);
     let elsewhere = elsewhere.map(|[some, all]| {
-        format!(
-            "{} of {} had the same symptom when it opened",
-            number(some),
-            hosts(all)
-        )
+        format!("{} of {} had the same symptom when it opened", number(some), hosts(all))
     });
     let labels = report.labels.iter();
-    let labels: Vec<_> = labels
-        .map(|(name, value)| format!("{name}={value}"))
-        .collect();
-    let affected = format!(
-        "{} now, {} at most",
-        number(report.affected),
-        number(report.peak)
-    );
+    let labels: Vec<_> = labels.map(|(name, value)| format!("{name}={value}")).collect();
+    let affected = format!("{} now, {} at most", number(report.affected), number(report.peak));
     let facts = [
         ("first step", incident.first_step.clone()),
         (
@@ -89,10 +75,7 @@ fn facts(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> {
                 .filter(|_| !report.reason.is_empty()),
         ),
         ("when", Some(period(report, now))),
-        (
-            "affected",
-            Some(affected).filter(|_| report.peak > 1 && !report.is_of_restarts()),
-        ),
+        ("affected", Some(affected).filter(|_| report.peak > 1 && !report.is_of_restarts())),
         ("dead parent", parent),
         ("trace", evidence.path.clone()),
         ("elsewhere", elsewhere),
@@ -125,20 +108,11 @@ fn timeline(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> 
         (&milestone.time, event)
     });
     let [is_noticed, _] = report.are_only_noticed();
-    let first = if is_noticed {
-        "noticed"
-    } else {
-        "first symptom"
-    };
+    let first = if is_noticed { "noticed" } else { "first symptom" };
     let events = [(&report.since, first.to_owned())]
         .into_iter()
         .chain(milestones)
-        .chain(
-            incident
-                .actions
-                .iter()
-                .map(|action| (&action.time, action.text.clone())),
-        )
+        .chain(incident.actions.iter().map(|action| (&action.time, action.text.clone())))
         .chain(report.ended.iter().map(|time| (time, "closed".to_owned())));
     let mut events: Vec<_> = events.collect();
     // Times in this form sort as text.
@@ -190,10 +164,7 @@ mod tests {
         };
         let now = "2026-12-23T12:00:00Z".parse::<jiff::Timestamp>().unwrap();
         assert_eq!(
-            text(
-                &incident,
-                &now.to_zoned_datetime(TimeZone::fixed(offset(1)))
-            ),
+            text(&incident, &now.to_zoned_datetime(TimeZone::fixed(offset(1)))),
             r#"critical rack=r7: 80 of 81 hosts down since 05:26 +01, behind tor-r7
 
 first step     Check tor-r7.

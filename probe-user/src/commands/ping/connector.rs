@@ -53,10 +53,7 @@ impl<W: Write> PingLoop for Connector<W> {
                 next = Moment(after(next.0, interval, now.0));
                 continue;
             }
-            let until = [more.then_some(next), dialer.next_end()]
-                .into_iter()
-                .flatten()
-                .min();
+            let until = [more.then_some(next), dialer.next_end()].into_iter().flatten().min();
             dialer.wait(&self.stopper.waker, until.unwrap_or(now))?;
         }
     }
@@ -66,9 +63,7 @@ impl<W: Write> PingLoop for Connector<W> {
     }
 
     fn summary(&mut self) -> io::Result<()> {
-        self.hosts
-            .iter()
-            .try_for_each(|host| host.summary(&mut self.out))
+        self.hosts.iter().try_for_each(|host| host.summary(&mut self.out))
     }
 }
 
@@ -112,10 +107,7 @@ impl<W: Write> Connector<W> {
             let expiry = chains.filter_map(|chain| chain.expiry).min().map(|expiry| {
                 // The year 9999 is the last that a certificate can have, and that can be printed.
                 let time = UNIX_EPOCH + Duration::from_secs(expiry);
-                format!(
-                    " certificate_expiry={}",
-                    humantime::format_rfc3339_seconds(time)
-                )
+                format!(" certificate_expiry={}", humantime::format_rfc3339_seconds(time))
             });
             self.print(&(line + &expiry.unwrap_or_default()))?;
         }
@@ -149,18 +141,12 @@ fn count(host: &mut PingedHost, seq: u32, finding: &ProbeOutcome) -> String {
             format!("{what} {shown}: seq={seq} rtt={:.3} ms", rtt as f64 / 1e6)
         }
         ConnectionResult::Failed(failure) => {
-            let failed = FailedProbe {
-                failure,
-                redirected_to: finding.redirected_to.clone(),
-            };
+            let failed = FailedProbe { failure, redirected_to: finding.redirected_to.clone() };
             format!("from {shown}: seq={seq} {failed}")
         }
         ConnectionResult::Rejected(reason, by) => {
             let by = by.map_or_else(|| "this machine".to_owned(), |by| by.to_string());
-            format!(
-                "no answer from {shown}: seq={seq} {by} says {}",
-                reason.words()
-            )
+            format!("no answer from {shown}: seq={seq} {by} says {}", reason.words())
         }
         ConnectionResult::Silent => format!("no answer from {shown}: seq={seq}"),
         ConnectionResult::Unsent => {

@@ -57,8 +57,7 @@ impl PingedHost {
     pub(super) fn in_flight(&self) -> u32 {
         // The kernel may have taken the time of a pong just before the timeout, and delivered it after that. Such a ping counts
         // twice.
-        self.sent
-            .saturating_sub(self.missed + self.failed + self.times.len() as u32)
+        self.sent.saturating_sub(self.missed + self.failed + self.times.len() as u32)
     }
 
     /// Returns how many missed pings have no reply at all.
@@ -80,11 +79,7 @@ impl PingedHost {
         } else {
             self.address.to_string()
         };
-        if self.name == at {
-            at
-        } else {
-            format!("{} ({at})", self.name)
-        }
+        if self.name == at { at } else { format!("{} ({at})", self.name) }
     }
 
     /// Writes counts and times.
@@ -109,18 +104,10 @@ impl PingedHost {
             }
         }
         writeln!(out)?;
-        let stats: RttStats = self
-            .times
-            .iter()
-            .chain(self.overdue.values())
-            .copied()
-            .collect();
+        let stats: RttStats = self.times.iter().chain(self.overdue.values()).copied().collect();
         let Some([min, mean, max, deviation]) = stats.figures() else {
             return Ok(());
         };
-        writeln!(
-            out,
-            "rtt min/avg/max/mdev = {min:.3}/{mean:.3}/{max:.3}/{deviation:.3} ms"
-        )
+        writeln!(out, "rtt min/avg/max/mdev = {min:.3}/{mean:.3}/{max:.3}/{deviation:.3} ms")
     }
 }

@@ -62,10 +62,7 @@ pub(super) struct PingStopper {
 
 impl PingStopper {
     pub(super) fn new() -> io::Result<Self> {
-        Ok(Self {
-            stopped: Arc::default(),
-            waker: Waker::new()?,
-        })
+        Ok(Self { stopped: Arc::default(), waker: Waker::new()? })
     }
 
     pub(super) fn is_stopped(&self) -> bool {
@@ -110,16 +107,10 @@ impl<W: Write> Pinger<W> {
     ) -> anyhow::Result<Self> {
         let table = Table::in_memory(hosts.len() as u32)?;
         for (host, row) in hosts.iter().zip(table.rows()) {
-            row.assign(
-                Some((host.address.ip().into(), host.address.port())),
-                ClassIndex(0),
-            );
+            row.assign(Some((host.address.ip().into(), host.address.port())), ClassIndex(0));
         }
-        let options = SocketOptions {
-            rejections: true,
-            receive_buffer: BUFFER,
-            ..SocketOptions::default()
-        };
+        let options =
+            SocketOptions { rejections: true, receive_buffer: BUFFER, ..SocketOptions::default() };
         let identifier = u16::from_ne_bytes(random::bytes()?).max(1);
         let mut sockets = Vec::new();
         for is_ipv6 in [false, true] {
@@ -178,9 +169,7 @@ impl<W: Write> PingLoop for Pinger<W> {
             let more = self.count == 0 || round < self.count;
             let open = self.hosts.iter().any(|host| host.in_flight() > 0);
             let overdue_wait = self.hosts.iter().filter_map(PingedHost::overdue_wait).max();
-            let linger = overdue_wait
-                .map(|wait| last_sent + wait)
-                .filter(|&end| now < end);
+            let linger = overdue_wait.map(|wait| last_sent + wait).filter(|&end| now < end);
             if stopped || !(more || open || linger.is_some()) {
                 return Ok(());
             }
@@ -192,10 +181,7 @@ impl<W: Write> PingLoop for Pinger<W> {
                 continue;
             }
             let next = more.then_some(next);
-            let until = [next, linger, self.flights.next_end()]
-                .into_iter()
-                .flatten()
-                .min();
+            let until = [next, linger, self.flights.next_end()].into_iter().flatten().min();
             let sockets = self.sockets.iter().map(|(_, socket)| socket);
             wait(sockets, &self.stopper.waker, until.unwrap_or(now))?;
         }
@@ -301,20 +287,12 @@ impl<W: Write> Pinger<W> {
         let port = probe.source_port(datagram.source.port());
         let source = SocketAddr::new(datagram.source.ip(), port);
         let rows = self.table.rows();
-        let verified = Pong::read(
-            datagram.bytes,
-            probe,
-            rows,
-            &self.settings,
-            datagram.received.0,
-        );
+        let verified = Pong::read(datagram.bytes, probe, rows, &self.settings, datagram.received.0);
         let pong = match verified {
             Ok(pong) => pong,
             Err(fate) => return self.count_invalid(source, fate, ""),
         };
-        let &Message {
-            seq, time: sent, ..
-        } = pong.message();
+        let &Message { seq, time: sent, .. } = pong.message();
         let target = pong.target();
         let row = &self.table.rows()[target];
         let from = (source.ip().into(), source.port());
@@ -326,9 +304,7 @@ impl<W: Write> Pinger<W> {
         {
             let rtt = *first.insert(reply.rtt_ns) as f64 / 1e6;
             let host = self.hosts[target.get()].shown();
-            return self.print(&format!(
-                "late reply from {host}: seq={seq} after {rtt:.3} ms"
-            ));
+            return self.print(&format!("late reply from {host}: seq={seq} after {rtt:.3} ms"));
         }
         let Some(rtt) = rtt else {
             let after = datagram.received.since(Moment(sent)) as f64 / 1e6;
@@ -337,15 +313,8 @@ impl<W: Write> Pinger<W> {
         let host = &mut self.hosts[target.get()];
         host.times.push(rtt.into());
         let rtt = f64::from(rtt) / 1e6;
-        let length = if probe == ProbeKind::Stamp {
-            STAMP
-        } else {
-            LEN
-        };
-        let line = format!(
-            "{length} bytes from {}: seq={seq} rtt={rtt:.3} ms",
-            host.shown()
-        );
+        let length = if probe == ProbeKind::Stamp { STAMP } else { LEN };
+        let line = format!("{length} bytes from {}: seq={seq} rtt={rtt:.3} ms", host.shown());
         self.print(&line)
     }
 
@@ -380,11 +349,8 @@ fn open(
 ) -> anyhow::Result<Vec<Socket>> {
     match probe {
         ProbeKind::Heartprobe | ProbeKind::Stamp => {
-            let any: IpAddr = if is_ipv6 {
-                Ipv6Addr::UNSPECIFIED.into()
-            } else {
-                Ipv4Addr::UNSPECIFIED.into()
-            };
+            let any: IpAddr =
+                if is_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
             let socket = Socket::bind(SocketAddr::new(any, 0), options);
             Ok(vec![socket.context("opening a socket")?])
         }

@@ -66,24 +66,9 @@ fn pinger(to: &[SocketAddr], count: u32, timeout: Duration) -> Pinger<Output> {
 }
 
 fn pinger_with(key: Key, to: &[SocketAddr], count: u32, timeout: Duration) -> Pinger<Output> {
-    let hosts = to
-        .iter()
-        .map(|&to| PingedHost::new(to.to_string(), to))
-        .collect();
-    let pace = PingPace {
-        count,
-        interval: Duration::from_millis(1),
-        timeout,
-    };
-    Pinger::new(
-        hosts,
-        ProbeKind::Heartprobe,
-        key,
-        pace,
-        false,
-        Output::default(),
-    )
-    .unwrap()
+    let hosts = to.iter().map(|&to| PingedHost::new(to.to_string(), to)).collect();
+    let pace = PingPace { count, interval: Duration::from_millis(1), timeout };
+    Pinger::new(hosts, ProbeKind::Heartprobe, key, pace, false, Output::default()).unwrap()
 }
 
 fn said(pinger: &mut Pinger<Output>) -> String {
@@ -94,14 +79,8 @@ fn said(pinger: &mut Pinger<Output>) -> String {
 fn reflector(at: &str) -> (SocketReflector, SocketAddr) {
     let socket = listen(at.parse().unwrap()).unwrap();
     let at = socket.local_addr().unwrap();
-    let identity = maps::Reflector {
-        keys: [KEY; 2],
-        ..maps::Reflector::default()
-    };
-    (
-        SocketReflector::start(vec![socket], Vec::new(), identity).unwrap(),
-        at,
-    )
+    let identity = maps::Reflector { keys: [KEY; 2], ..maps::Reflector::default() };
+    (SocketReflector::start(vec![socket], Vec::new(), identity).unwrap(), at)
 }
 
 /// A host that receives pings, and answers as the test says.
@@ -160,14 +139,8 @@ fn closed_port_is_reported_and_does_not_affect_other_hosts() {
     pinger.run().unwrap();
     assert!(!pinger.all_answered());
     let said = said(&mut pinger);
-    assert!(
-        said.contains(&format!("from {closed}: port unreachable")),
-        "{said}"
-    );
-    assert!(
-        said.contains(&format!("no answer from {closed}: seq=4")),
-        "{said}"
-    );
+    assert!(said.contains(&format!("from {closed}: port unreachable")), "{said}");
+    assert!(said.contains(&format!("no answer from {closed}: seq=4")), "{said}");
     assert!(said.contains("4 pings, 0 pongs, 100% lost\n"), "{said}");
     assert!(said.contains("4 pings, 4 pongs, 0% lost\n"), "{said}");
     reflector.stop().unwrap();
@@ -199,10 +172,7 @@ fn unsent_ping_is_not_lost() {
     assert!(!pinger.all_answered());
     let said = said(&mut pinger);
     assert!(said.contains("cannot send to 127.0.0.1:0: seq=2"), "{said}");
-    assert!(
-        said.contains("0 pings, 0 pongs, 2 could not be sent\n"),
-        "{said}"
-    );
+    assert!(said.contains("0 pings, 0 pongs, 2 could not be sent\n"), "{said}");
 }
 
 #[test]
@@ -217,10 +187,7 @@ fn invalid_pongs_are_reported_by_kind() {
     let pong = ping.pong(0, 0, 0, 0);
     let good = pong.encode(&KEY).to_bytes();
     let forged = pong.encode(&Key::from_bytes([8; 16])).to_bytes();
-    let stale = Message {
-        epoch: pong.epoch.wrapping_add(1),
-        ..pong
-    };
+    let stale = Message { epoch: pong.epoch.wrapping_add(1), ..pong };
     let stale = stale.encode(&KEY).to_bytes();
     let its_own = ping.encode(&KEY).to_bytes();
     // The right pong from the wrong host.
@@ -245,10 +212,7 @@ fn invalid_pongs_are_reported_by_kind() {
         (format!("64 bytes from {host}: seq=1 "), 1),
         (format!("from {host}: duplicate, ignored: seq=1 after "), 1),
         (format!("64 bytes from {host}: seq=2 "), 1),
-        (
-            "2 pings, 2 pongs, 0% lost, 5 duplicate, stale, forged or malformed\n".into(),
-            1,
-        ),
+        ("2 pings, 2 pongs, 0% lost, 5 duplicate, stale, forged or malformed\n".into(), 1),
     ] {
         assert_eq!(said.matches(&line).count(), times, "{line:?} in\n{said}");
     }
@@ -307,11 +271,7 @@ fn closed_output_ends_the_command() {
         }
     }
     let (reflector, at) = reflector("127.0.0.1:0");
-    let pace = PingPace {
-        count: 0,
-        interval: Duration::from_millis(1),
-        timeout: LONG,
-    };
+    let pace = PingPace { count: 0, interval: Duration::from_millis(1), timeout: LONG };
     let hosts = vec![PingedHost::new(at.to_string(), at)];
     let mut pinger = Pinger::new(hosts, ProbeKind::Heartprobe, KEY, pace, false, Gone).unwrap();
     let error = pinger.run().unwrap_err();
@@ -321,25 +281,12 @@ fn closed_output_ends_the_command() {
 
 #[test]
 fn hosts_are_shown_as_users_write_them() {
-    let args = line(&[
-        "127.0.0.1",
-        "127.0.0.1:99",
-        "::1",
-        "[::1]",
-        "[::1]:99",
-        "localhost:7",
-    ]);
+    let args = line(&["127.0.0.1", "127.0.0.1:99", "::1", "[::1]", "[::1]:99", "localhost:7"]);
     let (hosts, _, _) = args.unwrap().check().unwrap();
     let addresses: Vec<_> = hosts.iter().map(|host| host.address.to_string()).collect();
     assert_eq!(
         addresses[..5],
-        [
-            "127.0.0.1:4862",
-            "127.0.0.1:99",
-            "[::1]:4862",
-            "[::1]:4862",
-            "[::1]:99"
-        ]
+        ["127.0.0.1:4862", "127.0.0.1:99", "[::1]:4862", "[::1]:4862", "[::1]:99"]
     );
     assert!(hosts[5].address.ip().is_loopback() && hosts[5].address.port() == 7);
 }

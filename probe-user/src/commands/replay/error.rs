@@ -20,9 +20,6 @@ pub(super) enum OutageFileError {
 
 impl OutageFileError {
     pub fn in_row(row: &Row, what: impl Into<String>) -> Self {
-        Self::Row {
-            line: row.line,
-            what: what.into(),
-        }
+        Self::Row { line: row.line, what: what.into() }
     }
 }

@@ -59,9 +59,7 @@ pub(super) fn add_outages(
     for event in events.iter().filter(|event| !event.is_maintenance()) {
         let (host, kind) = (fleet.find(event.subject().target()), symptom(event));
         let Some((host, target)) = host.and_then(|host| Some((host, fleet.target(host)?))) else {
-            outages
-                .unknown
-                .extend(kind.map(|_| format!("{}/{}", event.group, event.target)));
+            outages.unknown.extend(kind.map(|_| format!("{}/{}", event.group, event.target)));
             continue;
         };
         let course = courses.entry((host, &event.service)).or_default();
@@ -89,16 +87,11 @@ pub(super) fn add_outages(
         course.is_known = event.to.is_some() || course.outage.is_some();
         let has_ended = ends_outage(event);
         let is_booting = course.is_discovered
-            && course
-                .added
-                .is_some_and(|added| event.time < added + BOOT_TIME);
+            && course.added.is_some_and(|added| event.time < added + BOOT_TIME);
         let is_over =
             |outage: &mut Outage| has_ended || kind.is_some_and(|kind| kind != outage.kind);
         if let Some(outage) = course.outage.take_if(is_over).filter(|_| !is_booting) {
-            outages.known.push(Outage {
-                end: Some(event.time),
-                ..outage
-            });
+            outages.known.push(Outage { end: Some(event.time), ..outage });
         }
         if has_ended {
             course.added = None;
@@ -116,7 +109,5 @@ pub(super) fn add_outages(
             });
         }
     }
-    outages
-        .known
-        .extend(courses.into_values().filter_map(|course| course.outage));
+    outages.known.extend(courses.into_values().filter_map(|course| course.outage));
 }

@@ -15,9 +15,7 @@ use heartprobe_verdicts::{cause::CauseFacts, verdict::State};
 use super::{ALWAYS, Outages, error::OutageFileError, events, maintenance, times::TimeReader};
 
 // The headings of each column as `table::key` returns them, the best first.
-const TARGET: &[&str] = &[
-    "target", "host", "hostname", "node", "server", "device", "name",
-];
+const TARGET: &[&str] = &["target", "host", "hostname", "node", "server", "device", "name"];
 const GROUP: &[&str] = &["group", "groupname"];
 const START: &[&str] = &["start", "started", "starttime", "startedat"];
 const END: &[&str] = &["end", "ended", "endtime", "endedat"];
@@ -36,9 +34,7 @@ enum Content {
 }
 
 fn position(keys: &[String], names: &[&str]) -> Option<usize> {
-    names
-        .iter()
-        .find_map(|name| keys.iter().position(|key| key == name))
+    names.iter().find_map(|name| keys.iter().position(|key| key == name))
 }
 
 impl Headings {
@@ -50,9 +46,7 @@ impl Headings {
             Content::Outages { start, end }
         } else {
             find(GROUP).and(find(&["from"])).and(find(&["to"]))?;
-            Content::Events {
-                time: find(&["time"])?,
-            }
+            Content::Events { time: find(&["time"])? }
         };
         Some(Self { keys, content })
     }
@@ -61,11 +55,7 @@ impl Headings {
     fn duplicate(&self) -> Option<&String> {
         let needed = [TARGET, GROUP, START, END].into_iter();
         let mut needed = needed.filter_map(|names| position(&self.keys, names));
-        needed.find_map(|at| {
-            self.keys[at + 1..]
-                .iter()
-                .find(|&key| *key == self.keys[at])
-        })
+        needed.find_map(|at| self.keys[at + 1..].iter().find(|&key| *key == self.keys[at]))
     }
 
     /// Returns the cell under one of these headings, which is empty if there is no such column.
@@ -81,14 +71,9 @@ pub(super) fn read(path: &Path, fleet: &Fleet) -> Result<Outages, OutageFileErro
 
 /// Returns the rows. Spreadsheets choose the delimiter by language.
 fn split(text: &str) -> Result<Vec<Row>, OutageFileError> {
-    let mut tables = DELIMITERS
-        .iter()
-        .map(|&delimiter| table::split(text, delimiter));
-    let has_headings = |rows: &[Row]| {
-        rows.iter()
-            .take(HEADER_WITHIN)
-            .any(|row| Headings::of(row).is_some())
-    };
+    let mut tables = DELIMITERS.iter().map(|&delimiter| table::split(text, delimiter));
+    let has_headings =
+        |rows: &[Row]| rows.iter().take(HEADER_WITHIN).any(|row| Headings::of(row).is_some());
     match tables.find(|(rows, _)| has_headings(rows)) {
         Some((rows, None)) => Ok(rows),
         Some((_, Some(quote))) => Err(OutageFileError::Quote(quote)),
@@ -166,19 +151,16 @@ impl RowReader {
             let slash = if group.is_empty() { "" } else { "/" };
             self.outages.unknown.insert(format!("{group}{slash}{name}"));
         } else if !headings.cell(row, &["groupname"]).is_empty() {
-            self.clusters
-                .insert(headings.cell(row, &["cluster"]).to_owned());
+            self.clusters.insert(headings.cell(row, &["cluster"]).to_owned());
         }
-        self.outages
-            .known
-            .extend(hosts.into_iter().map(|host| Outage {
-                host,
-                kind: IncidentKind::Down,
-                service: None,
-                start: start.map_or(ALWAYS, |start| start.max(ALWAYS + 1)),
-                end,
-                is_judged: false,
-            }));
+        self.outages.known.extend(hosts.into_iter().map(|host| Outage {
+            host,
+            kind: IncidentKind::Down,
+            service: None,
+            start: start.map_or(ALWAYS, |start| start.max(ALWAYS + 1)),
+            end,
+            is_judged: false,
+        }));
         Ok(())
     }
 
@@ -193,13 +175,9 @@ impl RowReader {
         let text = |names: &[&str]| headings.cell(row, names).trim_start_matches('\'');
         let state = |heading: &str| match text(&[heading]) {
             "" => Ok(None),
-            name => State::from_name(&name.to_lowercase())
-                .map(Some)
-                .ok_or_else(|| {
-                    error(format!(
-                        "unknown state {name:?}: expected one such as up or dead"
-                    ))
-                }),
+            name => State::from_name(&name.to_lowercase()).map(Some).ok_or_else(|| {
+                error(format!("unknown state {name:?}: expected one such as up or dead"))
+            }),
         };
         let time = self.times.read(row, time)?;
         let mut event = PastEvent {
@@ -207,9 +185,7 @@ impl RowReader {
             time: time.ok_or_else(|| error("the time is missing".to_owned()))?,
             group: text(GROUP).into(),
             target: text(TARGET).into(),
-            service: Some(text(&["service"]))
-                .filter(|name| !name.is_empty())
-                .map(Into::into),
+            service: Some(text(&["service"])).filter(|name| !name.is_empty()).map(Into::into),
             from: state("from")?,
             to: state("to")?,
             cause: text(&["cause"]).into(),
@@ -221,13 +197,7 @@ impl RowReader {
     }
 
     fn finish(self, fleet: &Fleet) -> Result<Outages, OutageFileError> {
-        let Self {
-            times,
-            mut outages,
-            mut events,
-            planned,
-            clusters,
-        } = self;
+        let Self { times, mut outages, mut events, planned, clusters } = self;
         times.finish()?;
         // The monitor lists the newest first, also among the events of one millisecond.
         if events.first().map(|event| event.time) >= events.last().map(|event| event.time) {
@@ -237,9 +207,7 @@ impl RowReader {
         events::add_outages(&events, None, fleet, &mut outages);
         maintenance::add_recorded(&events, &HashMap::new(), fleet, &mut outages);
         if planned > 0 {
-            outages
-                .warnings
-                .push(format!("planned outages are left out: {planned}"));
+            outages.warnings.push(format!("planned outages are left out: {planned}"));
         }
         if clusters.len() > 1 {
             outages.warnings.push(format!(

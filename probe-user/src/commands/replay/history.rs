@@ -43,16 +43,10 @@ pub(super) async fn read(
     events::add_outages(&page.events, begins, fleet, &mut outages);
 
     let mut incidents = HashMap::new();
-    let windows = page
-        .events
-        .iter()
-        .filter(|event| event.maintenance_until().is_some());
+    let windows = page.events.iter().filter(|event| event.maintenance_until().is_some());
     for id in windows.filter_map(|event| maintenance::incident_id(&event.target)) {
         // A window whose hosts stay unknown gets its warning later.
-        let Ok(incident) = client
-            .get::<IncidentDetail>(&format!("incidents/{id}"))
-            .await
-        else {
+        let Ok(incident) = client.get::<IncidentDetail>(&format!("incidents/{id}")).await else {
             continue;
         };
         let named = incident.members.len();
@@ -61,10 +55,7 @@ pub(super) async fn read(
                 "the maintenance of incident {id} is replayed only for its first {named} hosts"
             ));
         }
-        let hosts = incident
-            .members
-            .iter()
-            .filter_map(|member| fleet.find(&member.id));
+        let hosts = incident.members.iter().filter_map(|member| fleet.find(&member.id));
         incidents.insert(id, hosts.collect());
     }
     maintenance::add_recorded(&page.events, &incidents, fleet, &mut outages);

@@ -45,24 +45,14 @@ pub(super) fn configured(
     outages: &Outages,
     fleet: &Fleet,
 ) -> Vec<Window> {
-    let millis = |time: SystemTime| {
-        time.duration_since(UNIX_EPOCH)
-            .unwrap_or_default()
-            .as_millis() as u64
-    };
+    let millis =
+        |time: SystemTime| time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
     let (period, mut search, mut found) = (outages.period(), TargetSearch::new(fleet), Vec::new());
     // The deadline of the last outage may fall into a later window.
-    let waits = fleet
-        .classes
-        .iter()
-        .map(|class| class.incident_after + class.incident_backoff);
+    let waits = fleet.classes.iter().map(|class| class.incident_after + class.incident_backoff);
     let longest_wait = waits.max().unwrap_or_default().as_millis() as u64;
     for window in windows.iter() {
-        let hosts: Arc<[_]> = window
-            .targets(&mut search)
-            .iter()
-            .map(TargetIndex)
-            .collect();
+        let hosts: Arc<[_]> = window.targets(&mut search).iter().map(TargetIndex).collect();
         let first = window.occurrence(UNIX_EPOCH + Duration::from_millis(period.start));
         let times: TimeSet = std::iter::successors(first, |last| window.occurrence(last.until))
             .map(|one| millis(one.since)..millis(one.until))
@@ -113,13 +103,7 @@ pub(super) fn add_recorded(
             Some(id) => incidents.get(id).cloned(),
             None => {
                 let plan = Hosts::parse(text, fleet).and_then(|hosts| hosts.plan(None));
-                plan.ok().map(|plan| {
-                    search
-                        .find(&plan.selector)
-                        .iter()
-                        .map(TargetIndex)
-                        .collect()
-                })
+                plan.ok().map(|plan| search.find(&plan.selector).iter().map(TargetIndex).collect())
             }
         };
         let Some(hosts) = hosts else {
@@ -145,36 +129,21 @@ pub(super) fn apply(outages: &Outages, fleet: &Fleet, replay: &mut Replay) {
     let time = |outage: &Outage| (outage.host, outage.start..outage.end.unwrap_or(u64::MAX));
     let unwell = by_host(outages.known.iter().map(time));
     // The verdicts on a parent and on its hosts lie apart by up to the time to detect a death.
-    let detections = fleet
-        .classes
-        .iter()
-        .map(|class| class.time_to_miss(class.policy.dead_after));
+    let detections = fleet.classes.iter().map(|class| class.time_to_miss(class.policy.dead_after));
     let slack = detections.max().unwrap_or_default().as_millis() as u64;
-    let deaths = outages
-        .known
-        .iter()
-        .filter(|outage| outage.kind == IncidentKind::Down);
+    let deaths = outages.known.iter().filter(|outage| outage.kind == IncidentKind::Down);
     let dead = by_host(deaths.map(time).map(|(host, time)| {
-        (
-            host,
-            time.start.saturating_sub(slack)..time.end.saturating_add(slack),
-        )
+        (host, time.start.saturating_sub(slack)..time.end.saturating_add(slack))
     }));
     let mut planned = Vec::new();
-    for Window {
-        hosts,
-        time,
-        is_until_up,
-    } in &outages.maintenance
-    {
+    for Window { hosts, time, is_until_up } in &outages.maintenance {
         if !is_until_up {
             replay.add_maintenance(hosts.clone(), time.clone());
         }
         for &host in hosts.iter() {
             if *is_until_up {
-                let first = unwell
-                    .get(&host)
-                    .and_then(|outages| outages.within(time.clone()).next());
+                let first =
+                    unwell.get(&host).and_then(|outages| outages.within(time.clone()).next());
                 if let Some(outage) = first.filter(|outage| outage.start <= time.start + slack) {
                     replay.add_maintenance([host].into(), outage);
                 }
@@ -183,19 +152,14 @@ pub(super) fn apply(outages: &Outages, fleet: &Fleet, replay: &mut Replay) {
                 let with_grace = |outage: Range<u64>| {
                     outage.start..outage.end.saturating_add(grace).min(time.end)
                 };
-                planned.extend(
-                    dead.within(time.clone())
-                        .map(|outage| (host, with_grace(outage))),
-                );
+                planned.extend(dead.within(time.clone()).map(|outage| (host, with_grace(outage))));
             }
         }
     }
     let behind = cuts::hosts_behind(fleet, planned.iter().map(|entry| entry.0));
     let never = TimeSet::default();
     let planned = by_host(planned.into_iter().flat_map(|(parent, time)| {
-        let outages = behind[&parent]
-            .iter()
-            .map(|host| dead.get(host).unwrap_or(&never));
+        let outages = behind[&parent].iter().map(|host| dead.get(host).unwrap_or(&never));
         let cuts = cuts::mostly_down(outages, time);
         cuts.into_iter().map(move |time| (parent, time))
     }));
@@ -213,10 +177,7 @@ fn by_host(
 ) -> BTreeMap<TargetIndex, TimeSet> {
     let mut lists = BTreeMap::<_, Vec<_>>::new();
     times.for_each(|(host, time)| lists.entry(host).or_default().push(time));
-    lists
-        .into_iter()
-        .map(|(host, list)| (host, TimeSet::from_iter(list)))
-        .collect()
+    lists.into_iter().map(|(host, list)| (host, TimeSet::from_iter(list))).collect()
 }
 
 /// Returns the parts of `time` in which each parent of a host had a `planned` outage, or was cut
@@ -227,22 +188,15 @@ fn cut_off(
     planned: &BTreeMap<TargetIndex, TimeSet>,
     fleet: &Fleet,
 ) -> Vec<Range<u64>> {
-    let parents = fleet
-        .target(host)
-        .map_or(&[][..], |target| fleet.parents(target.class));
+    let parents = fleet.target(host).map_or(&[][..], |target| fleet.parents(target.class));
     let mut parts = Vec::from_iter((!parents.is_empty()).then_some(time));
     for parent in parents {
         let Some(parent) = *parent else {
             return Vec::new();
         };
         let of_parent = |part: Range<u64>| {
-            let planned_parts = planned
-                .get(&parent)
-                .map(|outages| outages.within(part.clone()));
-            planned_parts
-                .into_iter()
-                .flatten()
-                .chain(cut_off(parent, part, planned, fleet))
+            let planned_parts = planned.get(&parent).map(|outages| outages.within(part.clone()));
+            planned_parts.into_iter().flatten().chain(cut_off(parent, part, planned, fleet))
         };
         parts = parts.into_iter().flat_map(of_parent).collect();
     }

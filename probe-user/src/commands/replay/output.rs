@@ -39,17 +39,9 @@ impl Notification {
     pub fn new(time: u64, incident: &Incident, fleet: &Fleet) -> Self {
         let headline = &incident.headline;
         let mut hosts: Vec<_> = if headline.pattern == Pattern::Restarts {
-            incident
-                .members
-                .iter()
-                .filter_map(|id| fleet.find(id))
-                .collect()
+            incident.members.iter().filter_map(|id| fleet.find(id)).collect()
         } else {
-            incident
-                .keys
-                .iter()
-                .filter_map(|&key| fleet.find_key(key))
-                .collect()
+            incident.keys.iter().filter_map(|&key| fleet.find_key(key)).collect()
         };
         hosts.sort_unstable();
         Self {
@@ -83,11 +75,7 @@ impl Outcome {
         lines.extend(self.notifications.iter().map(|one| {
             let time = calendar::format(one.time, zone, "%F %T");
             let sort = if one.is_page() { "page" } else { "ticket" };
-            format!(
-                "{time}  {sort:6}  {}  [{}]",
-                one.text,
-                one.rule.explanation()
-            )
+            format!("{time}  {sort:6}  {}  [{}]", one.text, one.rule.explanation())
         }));
         let pages = self.notifications.iter().filter(|one| one.is_page());
         let pages: Vec<_> = pages.map(|page| page.time).collect();

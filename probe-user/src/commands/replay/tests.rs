@@ -27,11 +27,7 @@ fn configuration() -> (config::Config, Arc<Fleet>) {
 /// Returns the start and the end of each outage in a file.
 fn read(text: &str) -> Result<Vec<(u64, Option<u64>)>, String> {
     let outages = file::parse(text, &configuration().1).map_err(|error| error.to_string())?;
-    Ok(outages
-        .known
-        .iter()
-        .map(|one| (one.start, one.end))
-        .collect())
+    Ok(outages.known.iter().map(|one| (one.start, one.end)).collect())
 }
 
 fn replay(text: &str) -> (String, Value) {
@@ -39,34 +35,18 @@ fn replay(text: &str) -> (String, Value) {
     let mut outages = file::parse(text, &fleet).unwrap();
     let configured = maintenance::configured(&config.maintenance, &outages, &fleet);
     outages.maintenance.extend(configured);
-    let outcome = play(
-        &fleet,
-        (*config.incidents).clone(),
-        &outages,
-        &TimeZone::UTC,
-    );
-    (
-        outcome.text(&outages, &TimeZone::UTC),
-        outcome.json(&outages, &fleet),
-    )
+    let outcome = play(&fleet, (*config.incidents).clone(), &outages, &TimeZone::UTC);
+    (outcome.text(&outages, &TimeZone::UTC), outcome.json(&outages, &fleet))
 }
 
 /// Returns the time of day and the number of hosts of each notification.
 fn notified(text: &str) -> Vec<String> {
     let json = replay(text).1;
     let line = |one: &Value| {
-        let (time, hosts) = (
-            one["time"].as_str().unwrap(),
-            one["hosts"].as_array().unwrap(),
-        );
+        let (time, hosts) = (one["time"].as_str().unwrap(), one["hosts"].as_array().unwrap());
         format!("{} {}", &time[11..16], hosts.len())
     };
-    json["notifications"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(line)
-        .collect()
+    json["notifications"].as_array().unwrap().iter().map(line).collect()
 }
 
 /// Returns a file of events. Each has its minute after three, and its further cells.
@@ -86,11 +66,7 @@ fn spreadsheets_and_scripts_give_the_same_outages() {
         "Host,Start,End\nweb-1,1970/1/1 0:01 UTC,90\nend,start,target\nNULL,120,web-1\n30,\\N,web-1\n",
         "group,target,start,end\nlab,twin,60,90\nweb,web/twin,120,\n,web-1,,30\nlab,web-1,1,2\n",
     ] {
-        let expected = [
-            (60_000, Some(90_000)),
-            (120_000, None),
-            (ALWAYS, Some(30_000)),
-        ];
+        let expected = [(60_000, Some(90_000)), (120_000, None), (ALWAYS, Some(30_000))];
         assert_eq!(read(text).unwrap(), expected, "{text}");
     }
     let seconds = read("target,start,end\nweb-1,60,46053\n").unwrap();
@@ -111,31 +87,19 @@ fra,web,twin,{},2026-01-31 05:00:00+00,,t,";
 #[test]
 fn errors_name_the_line_and_the_value() {
     for (row, expected) in [
-        (
-            "web-1,01/02/2026 10:00,",
-            "line 2: invalid time \"01/02/2026 10:00\"",
-        ),
+        ("web-1,01/02/2026 10:00,", "line 2: invalid time \"01/02/2026 10:00\""),
         ("web-1,1798000000000,", "line 2: invalid time"),
         ("web-1,46023.5,", "line 2: invalid time"),
         ("web-1,46053,46055", "line 2: 46053 looks like a date"),
-        (
-            "web-1,20260110,1798000000",
-            "line 2: 20260110 looks like a date",
-        ),
+        ("web-1,20260110,1798000000", "line 2: 20260110 looks like a date"),
         ("web-1,2h,", "line 2: invalid time"),
         ("web-1,60,#N/A", "line 2: invalid time"),
         ("web-1,90,60", "line 2: the end is before the start"),
         (",60,90", "line 2: the target is missing"),
         ("web-1,60,90,\"disk\nweb-1,120,", "line 2 opens a quote"),
-        (
-            "web-1,60,90,\"disk\nweb-1,120,,\"fan\"",
-            "line 2 opens a quote",
-        ),
+        ("web-1,60,90,\"disk\nweb-1,120,,\"fan\"", "line 2 opens a quote"),
         ("web-1;60;90", "line 2: the delimiter differs"),
-        (
-            "target,start,end,start",
-            "line 2: two columns have the heading start",
-        ),
+        ("target,start,end,start", "line 2: two columns have the heading start"),
     ] {
         let error = read(&format!("target,start,end\n{row}\n")).unwrap_err();
         assert!(error.starts_with(expected), "{error}");
@@ -150,9 +114,7 @@ fn course(changes: &[(u64, &str)]) -> Vec<(Option<u64>, u64)> {
     let text = events(changes).replace("Z,", "Z,web,web-1,");
     let minute = |time: u64| Some(time.checked_sub(THREE)? / 60_000);
     let outages = read(&text).unwrap().into_iter();
-    outages
-        .map(|(start, end)| (minute(start), end.and_then(minute).unwrap()))
-        .collect()
+    outages.map(|(start, end)| (minute(start), end.and_then(minute).unwrap())).collect()
 }
 
 #[test]
@@ -180,58 +142,28 @@ fn only_a_new_host_has_time_to_boot() {
     assert_eq!(course(&[dead, up]), [(Some(10), 13)]);
     assert_eq!(course(&[(9, ",pending"), dead, up]), [(Some(10), 13)]);
     // Discovery has lost a dead host for a while.
-    assert_eq!(
-        course(&[died, (9, "dead,"), added, dead, up]),
-        [(Some(1), 9), (Some(10), 13)]
-    );
+    assert_eq!(course(&[died, (9, "dead,"), added, dead, up]), [(Some(1), 9), (Some(10), 13)]);
 }
 
 #[test]
 fn new_host_that_never_answers_is_a_ticket() {
-    let (text, _) = replay(&events(&[
-        (0, "web,web-1,,pending"),
-        (0, "web,web-1,pending,dead"),
-    ]));
+    let (text, _) = replay(&events(&[(0, "web,web-1,,pending"), (0, "web,web-1,pending,dead")]));
     assert!(text.contains("0 pages and 1 ticket "), "{text}");
 }
 
 #[test]
 fn page_has_its_reason_and_its_hosts() {
-    let (text, json) = replay(&events(&[
-        (0, "lab,twin,up,dead"),
-        (30, "web,web-1,up,dead"),
-    ]));
+    let (text, json) = replay(&events(&[(0, "lab,twin,up,dead"), (30, "web,web-1,up,dead")]));
     let [first, second] = [0, 1].map(|at| &json["notifications"][at]);
     assert_eq!(
-        json!([
-            first["severity"],
-            first["scope"],
-            first["rule"],
-            first["hosts"],
-            second["hosts"]
-        ]),
-        json!([
-            "critical",
-            "target=lab/twin",
-            "deadline",
-            ["lab/twin"],
-            ["web-1"]
-        ])
+        json!([first["severity"], first["scope"], first["rule"], first["hosts"], second["hosts"]]),
+        json!(["critical", "target=lab/twin", "deadline", ["lab/twin"], ["web-1"]])
     );
     let [summary, reason] = ["text", "reason"].map(|key| first[key].as_str().unwrap());
-    assert!(
-        text.contains(&format!("  page    {summary}  [{reason}]\n")),
-        "{text}"
-    );
+    assert!(text.contains(&format!("  page    {summary}  [{reason}]\n")), "{text}");
     let seconds = json["longest_unannounced"]["seconds"].as_f64().unwrap();
     assert!((60.0..70.0).contains(&seconds), "{seconds}");
-    assert!(
-        text.lines()
-            .last()
-            .unwrap()
-            .contains("unannounced was 60 s"),
-        "{text}"
-    );
+    assert!(text.lines().last().unwrap().contains("unannounced was 60 s"), "{text}");
 }
 
 #[test]
@@ -240,28 +172,13 @@ fn host_pages_only_after_its_maintenance() {
         "target,start,end\nweb-1,2026-01-30 02:05Z,2026-01-30 02:20Z\nweb-1,2026-01-31 02:05Z,";
     assert_eq!(notified(outages), ["02:30 1"]);
 
-    let begins = (
-        0,
-        ",web/web-1,,,\"maintenance begins, until 2026-01-31T03:40:00Z: disk\"",
-    );
-    let (dies, ends) = (
-        (5, "web,web-1,up,dead"),
-        (20, ",web/web-1,,,maintenance has ended: disk"),
-    );
+    let begins = (0, ",web/web-1,,,\"maintenance begins, until 2026-01-31T03:40:00Z: disk\"");
+    let (dies, ends) = ((5, "web,web-1,up,dead"), (20, ",web/web-1,,,maintenance has ended: disk"));
     assert_eq!(notified(&events(&[begins, dies])), ["03:40 1"]);
     assert_eq!(notified(&events(&[begins, dies, ends])), ["03:20 1"]);
-    let longer = (
-        1,
-        ",web/web-1,,,\"maintenance begins, until 2026-01-31T03:55:00Z: fan\"",
-    );
-    assert_eq!(
-        notified(&events(&[begins, longer, dies, ends])),
-        ["03:40 1"]
-    );
-    assert_eq!(
-        notified("target,start,end\nweb-1,2026-01-31 01:59:30Z,"),
-        ["02:30 1"]
-    );
+    let longer = (1, ",web/web-1,,,\"maintenance begins, until 2026-01-31T03:55:00Z: fan\"");
+    assert_eq!(notified(&events(&[begins, longer, dies, ends])), ["03:40 1"]);
+    assert_eq!(notified("target,start,end\nweb-1,2026-01-31 01:59:30Z,"), ["02:30 1"]);
 }
 
 #[test]
@@ -269,10 +186,7 @@ fn timed_window_of_a_parent_covers_its_hosts_but_a_known_dead_parent_covers_none
     let with = |until: &str| {
         notified(&events(&[
             (0, "lab,tor,up,dead"),
-            (
-                0,
-                &format!(",lab/tor,,,\"maintenance begins, until {until}: fan\""),
-            ),
+            (0, &format!(",lab/tor,,,\"maintenance begins, until {until}: fan\"")),
             (10, "rack,198.18.2.1,up,dead"),
             (10, "rack,198.18.2.2,up,dead"),
             (10, "rack,198.18.2.3,up,dead"),

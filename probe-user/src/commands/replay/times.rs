@@ -67,9 +67,7 @@ impl TimeReader {
 
     /// Fails if the file has dates in the form of numbers.
     pub fn finish(self) -> Result<(), OutageFileError> {
-        self.date_as_number
-            .filter(|_| !self.counts_seconds)
-            .map_or(Ok(()), Err)
+        self.date_as_number.filter(|_| !self.counts_seconds).map_or(Ok(()), Err)
     }
 }
 
@@ -87,9 +85,7 @@ fn is_compact_date(number: &str) -> bool {
 /// Writes `2026/1/31 3:00` as `2026-01-31 03:00`; `None` if the text does not begin with a year.
 fn with_leading_zeros(text: &str) -> Option<String> {
     let (date, time) = text.split_once([' ', 'T', 't']).unwrap_or((text, ""));
-    let (year, rest) = date
-        .split_once(['-', '/'])
-        .filter(|(year, _)| year.len() == 4)?;
+    let (year, rest) = date.split_once(['-', '/']).filter(|(year, _)| year.len() == 4)?;
     let (month, day) = rest.split_once(['-', '/'])?;
     let zero = if time.find(':') == Some(1) { "0" } else { "" };
     let text = format!("{year}-{month:0>2}-{day:0>2} {zero}{time}");

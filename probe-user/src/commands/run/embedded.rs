@@ -40,22 +40,12 @@ impl MonitorThread {
         let listener = listener.into();
         let (stop, stopped) = mpsc::channel(1);
         let (on_start, started) = mpsc::channel(1);
-        let thread = thread::Builder::new()
-            .name("monitor".into())
-            .spawn(move || {
-                let mut features = features::all();
-                features.0.push(Box::new(StartSignal(on_start)));
-                run(Embedding {
-                    listener,
-                    stop: stopped,
-                    features,
-                })
-            })?;
-        Ok(Self {
-            stop,
-            started,
-            thread,
-        })
+        let thread = thread::Builder::new().name("monitor".into()).spawn(move || {
+            let mut features = features::all();
+            features.0.push(Box::new(StartSignal(on_start)));
+            run(Embedding { listener, stop: stopped, features })
+        })?;
+        Ok(Self { stop, started, thread })
     }
 
     /// Waits until the monitor has started, and returns its state; `None` if it has failed.
@@ -74,10 +64,7 @@ impl MonitorThread {
 
     pub fn stop(self) -> anyhow::Result<()> {
         drop(self.stop);
-        self.thread
-            .join()
-            .unwrap_or_else(|panic| resume_unwind(panic))
-            .map(drop)
+        self.thread.join().unwrap_or_else(|panic| resume_unwind(panic)).map(drop)
     }
 }
 

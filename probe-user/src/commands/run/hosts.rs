@@ -148,9 +148,7 @@ impl HostArgs {
             bail!("this process may not ping by ICMP; run it with sudo, {ICMP_NEEDS}");
         }
         // Overdue replies are not always seen: a connection is closed at its timeout.
-        if let Some(short) = self
-            .interval
-            .filter(|&interval| interval < Class::default().timeout)
+        if let Some(short) = self.interval.filter(|&interval| interval < Class::default().timeout)
             && (self.count.is_none() || self.flags.is_connection() || !groups.urls.is_empty())
         {
             let short = duration::show(short);
@@ -159,11 +157,7 @@ impl HostArgs {
             );
         }
         let skipped = list.skipped_hosts + groups.skipped;
-        Ok(HostConfig {
-            config,
-            text,
-            skipped,
-        })
+        Ok(HostConfig { config, text, skipped })
     }
 
     /// Returns whether the run is for its screen or summary, as opposed to a lasting monitor.
@@ -196,15 +190,10 @@ impl HostArgs {
         }
         if !errors.is_empty() {
             let errors = errors.iter().take(MAX_ERRORS);
-            return Err(Errors(
-                errors.map(|error| format!("heartprobe: {error}")).collect(),
-            ));
+            return Err(Errors(errors.map(|error| format!("heartprobe: {error}")).collect()));
         }
         if let Some(first) = skipped.first() {
-            tracing::warn!(
-                "ignored {} of the list, first {first}",
-                counted(skipped.len(), "host")
-            );
+            tracing::warn!("ignored {} of the list, first {first}", counted(skipped.len(), "host"));
         }
         groups.skipped = skipped.len();
         Ok(groups)
@@ -276,10 +265,9 @@ impl HostArgs {
         // A host gets exactly the pings that are counted.
         let trace = self.count.is_none();
         writeln!(text, "\ndefaults: {defaults}\ntrace: {trace}\ngroups:")?;
-        for (name, probe, hosts) in [
-            ("hosts", self.probe(), &groups.hosts),
-            ("urls", "http", &groups.urls),
-        ] {
+        for (name, probe, hosts) in
+            [("hosts", self.probe(), &groups.hosts), ("urls", "http", &groups.urls)]
+        {
             if !hosts.is_empty() {
                 writeln!(text, "- name: {name}\n  probe: {probe}\n  targets:")?;
                 groups.names.write_targets(hosts, &mut text)?;
@@ -301,21 +289,15 @@ fn parse_config(text: &str, groups: &Groups<'_>) -> Result<Config, Errors> {
         return Ok(config);
     }
     let mut hosts = groups.hosts.iter().chain(&groups.urls);
-    let host_of_line: Vec<_> = text
-        .lines()
-        .map(|line| line.strip_prefix("  - ").and_then(|_| hosts.next()))
-        .collect();
+    let host_of_line: Vec<_> =
+        text.lines().map(|line| line.strip_prefix("  - ").and_then(|_| hosts.next())).collect();
     let errors = problems.iter().map(|(place, problem)| {
         let argument = match host_of_line.get((place.line as usize).saturating_sub(1)) {
             Some(Some(host)) => quoted(host),
             _ if place.line == 1 => "--key".to_owned(),
             _ => "HOST".to_owned(),
         };
-        let advice = if problem.is_duplicate {
-            "; list each host once"
-        } else {
-            ""
-        };
+        let advice = if problem.is_duplicate { "; list each host once" } else { "" };
         format!("heartprobe: {argument}: {}{advice}", problem.what)
     });
     Err(Errors(errors.take(MAX_ERRORS).collect()))
@@ -323,27 +305,20 @@ fn parse_config(text: &str, groups: &Groups<'_>) -> Result<Config, Errors> {
 
 /// Quotes an argument for a message, without the password or the query of a URL.
 fn quoted(host: &str) -> String {
-    let host = if host.contains('?') {
-        &redact(host)
-    } else {
-        host
-    };
+    let host = if host.contains('?') { &redact(host) } else { host };
     json!(host.rsplit('@').next()).to_string()
 }
 
 fn parse_interval(text: &str) -> Result<Duration, String> {
     let interval = duration::parse(text)?;
     let is_valid = (Duration::from_millis(10)..=Duration::from_hours(1)).contains(&interval);
-    is_valid
-        .then_some(interval)
-        .ok_or_else(|| "must be 10ms to 1h".to_owned())
+    is_valid.then_some(interval).ok_or_else(|| "must be 10ms to 1h".to_owned())
 }
 
 /// Refuses a file's name. As a host name it would start a monitor that watches nothing.
 fn refuse_file(text: &str) -> Result<String, &'static str> {
-    let has_extension = text
-        .rsplit_once('.')
-        .is_some_and(|(_, extension)| FILE_EXTENSIONS.contains(&extension));
+    let has_extension =
+        text.rsplit_once('.').is_some_and(|(_, extension)| FILE_EXTENSIONS.contains(&extension));
     let is_path = text == "-"
         || text.starts_with(['/', '.'])
         || address::parse(text).is_err() && Path::new(text).is_file();
@@ -390,11 +365,7 @@ mod tests {
             ("-i 10ms 10.0.0.1", false, [10, 10]),
             ("-i 1h 10.0.0.1", true, [3_600_000, 4_000]),
             ("-i 2s a", true, [2_000, 2_000]),
-            (
-                "--web.listen-address 127.0.0.1:9862 a",
-                true,
-                [5_000, 1_000],
-            ),
+            ("--web.listen-address 127.0.0.1:9862 a", true, [5_000, 1_000]),
             ("--web.enable-lifecycle a", true, [5_000, 1_000]),
             ("--storage.path state a", true, [5_000, 1_000]),
             ("--storage.latency.size 1GB a", true, [5_000, 1_000]),
@@ -417,11 +388,9 @@ mod tests {
     fn monitor_that_may_be_scraped_labels_listed_hosts_by_address() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "name,address\nweb-1,192.0.2.1:22\n").unwrap();
-        for (flag, is_interactive, is_named) in [
-            ("-4", false, false),
-            ("-4", true, true),
-            ("-c1", false, true),
-        ] {
+        for (flag, is_interactive, is_named) in
+            [("-4", false, false), ("-4", true, true), ("-c1", false, true)]
+        {
             let words = ["--tcp", flag, "-f", file.path().to_str().unwrap()];
             let args = RunArgs::from_words(words).unwrap().hosts;
             let text = args.config(is_interactive).unwrap().text;
@@ -445,10 +414,7 @@ mod tests {
             ("-6 --http a", Probe::Http, AddressFamily::Ipv6),
         ] {
             let classes = classes(&format!("{arguments} http://a/health.json"), true);
-            let found: Vec<_> = classes
-                .iter()
-                .map(|class| (class.probe, class.family))
-                .collect();
+            let found: Vec<_> = classes.iter().map(|class| (class.probe, class.family)).collect();
             assert_eq!(found, [(probe, family), (Probe::Http, family)]);
         }
     }

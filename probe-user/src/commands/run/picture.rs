@@ -42,19 +42,12 @@ async fn draw_the_terminal() {
     pair.far.enter(start_hosts).unwrap();
     let mut args = RunArgs::from_words(["198.51.100.0/29"]).unwrap();
     let _folder = args.write_config(true).unwrap();
-    let listener = TcpListener::bind(&args.listen)
-        .await
-        .unwrap()
-        .into_std()
-        .unwrap();
+    let listener = TcpListener::bind(&args.listen).await.unwrap().into_std().unwrap();
     let start = || MonitorThread::start(listener, |embedding| args.run_with(Some(embedding)));
     let monitor = pair.near.enter(start).unwrap();
     // The chart has a column for each ping.
     sleep(Duration::from_secs(85)).await;
-    save(
-        "run",
-        &draw(TopMode::Pings, (80, 18), &[KeyCode::Down; 2]).await,
-    );
+    save("run", &draw(TopMode::Pings, (80, 18), &[KeyCode::Down; 2]).await);
     monitor.stop().unwrap();
 }
 

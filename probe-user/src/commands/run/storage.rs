@@ -27,10 +27,7 @@ impl StorageFolder {
     pub async fn lock(named: Option<&Path>) -> anyhow::Result<Self> {
         let path = named.unwrap_or(Path::new(DEFAULT_FOLDER)).to_owned();
         match lock_folder(&path).await {
-            Ok(()) => Ok(Self {
-                path,
-                temporary: None,
-            }),
+            Ok(()) => Ok(Self { path, temporary: None }),
             Err(taken) if named.is_some() => Err(taken.into()),
             Err(taken) => {
                 tracing::warn!(
@@ -45,10 +42,7 @@ impl StorageFolder {
     pub fn temporary() -> anyhow::Result<Self> {
         let parent = env::temp_dir();
         Self::create_in(&parent).with_context(|| {
-            format!(
-                "cannot create a folder in {} (choose another with TMPDIR)",
-                parent.display()
-            )
+            format!("cannot create a folder in {} (choose another with TMPDIR)", parent.display())
         })
     }
 
@@ -58,10 +52,7 @@ impl StorageFolder {
         let folder = File::open(&path)?;
         // systemd-tmpfiles does not clean up a locked folder. Not every file system has locks.
         let _ = folder.try_lock();
-        Ok(Self {
-            path,
-            temporary: Some(folder),
-        })
+        Ok(Self { path, temporary: Some(folder) })
     }
 }
 

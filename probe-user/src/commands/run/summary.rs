@@ -89,20 +89,8 @@ impl HostResult {
         let figures = self.pings.times.figures();
         let [min, mean, max, deviation] =
             [0, 1, 2, 3].map(|at| words::millis(figures.map(|millis| millis[at] / 1e3)));
-        let (sent, received) = (
-            self.pings.sent.to_string(),
-            self.pings.received().to_string(),
-        );
-        [
-            self.name.clone(),
-            sent,
-            received,
-            words::loss(self.loss()),
-            min,
-            mean,
-            max,
-            deviation,
-        ]
+        let (sent, received) = (self.pings.sent.to_string(), self.pings.received().to_string());
+        [self.name.clone(), sent, received, words::loss(self.loss()), min, mean, max, deviation]
     }
 
     /// Orders by loss, and then by the mean round-trip time.
@@ -135,11 +123,7 @@ pub fn text(hosts: Vec<HostResult>, elapsed: Duration, style: SummaryStyle) -> S
             write_all_silent(f, &silent, style)?;
         }
         let elapsed = duration::rounded(elapsed.as_millis() as u64);
-        writeln!(
-            f,
-            "{} of {all} replied in {elapsed}",
-            number(replied as u32)
-        )
+        writeln!(f, "{} of {all} replied in {elapsed}", number(replied as u32))
     });
     text.to_string()
 }
@@ -149,26 +133,16 @@ fn write_living(f: &mut fmt::Formatter<'_>, hosts: &[HostResult], omitted: usize
     if hosts.is_empty() {
         return Ok(());
     }
-    let head = [
-        "host", "sent", "received", "loss", "min ms", "avg ms", "max ms", "mdev",
-    ];
+    let head = ["host", "sent", "received", "loss", "min ms", "avg ms", "max ms", "mdev"];
     let mut rows = vec![head.map(str::to_owned)];
     rows.extend(hosts.iter().map(HostResult::row));
     write_table(f, &rows, Alignment::Right)?;
     if omitted > 0 {
-        writeln!(
-            f,
-            "and {} more, with no higher loss",
-            number(omitted as u32)
-        )?;
+        writeln!(f, "and {} more, with no higher loss", number(omitted as u32))?;
     }
     for HostResult { name, pings, .. } in hosts {
         if pings.unsent > 0 {
-            writeln!(
-                f,
-                "{name}: {} could not be sent",
-                counted(pings.unsent as usize, "ping")
-            )?;
+            writeln!(f, "{name}: {} could not be sent", counted(pings.unsent as usize, "ping"))?;
         }
         if pings.overdue > 0 {
             writeln!(f, "{name}: {}", words::overdue(pings.overdue))?;
@@ -185,12 +159,10 @@ fn write_all_silent(
     hosts: &[HostResult],
     style: SummaryStyle,
 ) -> fmt::Result {
-    let (overdue, silent): (Vec<_>, Vec<_>) = hosts
-        .iter()
-        .partition(|host| matches!(host.cause, Cause::RepliesOverdue(_)));
-    let (pinged, others): (Vec<_>, Vec<_>) = silent
-        .into_iter()
-        .partition(|host| host.pings.unanswered() > 0);
+    let (overdue, silent): (Vec<_>, Vec<_>) =
+        hosts.iter().partition(|host| matches!(host.cause, Cause::RepliesOverdue(_)));
+    let (pinged, others): (Vec<_>, Vec<_>) =
+        silent.into_iter().partition(|host| host.pings.unanswered() > 0);
     write_silent(f, "no reply from", &pinged, style)?;
     write_silent(f, "no result for", &others, style)?;
     if !overdue.is_empty() {
@@ -212,9 +184,7 @@ fn write_silent(
     }
     let mut rest = hosts.to_vec();
     while let Some(reason) = rest.first().map(|host| host.reason()) {
-        let alike: Vec<_> = rest
-            .extract_if(.., |host| host.reason() == reason)
-            .collect();
+        let alike: Vec<_> = rest.extract_if(.., |host| host.reason() == reason).collect();
         // The lowest count of missed pings holds for all of them.
         let least = alike.iter().min_by_key(|host| host.cause.facts().number);
         if let Some(least) = least.filter(|_| alike.len() > MAX_REPEATS) {
@@ -243,11 +213,7 @@ fn write_ranges(
             let names_each = style.is_list && range.len() <= MAX_ROWS;
             range.chunks(if names_each { 1 } else { range.len() })
         });
-    let shown = if style.is_list || style.is_piped {
-        usize::MAX
-    } else {
-        FEW
-    };
+    let shown = if style.is_list || style.is_piped { usize::MAX } else { FEW };
     let names = ranges.by_ref().take(shown).map(|range| match range {
         [first, .., last] => format!("{}-{}", first.name, last.name),
         _ => range[0].name.clone(),
@@ -280,10 +246,7 @@ mod tests {
             name: Ipv4Addr::from_bits((10 << 24) + host).to_string(),
             pings: PingCounts {
                 sent: 4,
-                times: replies(host)
-                    .iter()
-                    .map(|millis| millis * 1_000_000)
-                    .collect(),
+                times: replies(host).iter().map(|millis| millis * 1_000_000).collect(),
                 ..PingCounts::default()
             },
             cause: Cause::PortClosed,
@@ -310,16 +273,10 @@ no reply from 252 hosts:  10.0.0.1  10.0.0.3-10.0.0.8  10.0.0.10-10.0.0.254
 
     #[test]
     fn piped_list_names_every_host_and_the_silent_ones_first() {
-        let style = SummaryStyle {
-            is_list: true,
-            is_piped: true,
-        };
+        let style = SummaryStyle { is_list: true, is_piped: true };
         let text = styled(600, |host| if host % 6 < 3 { &[] } else { &[1] }, style);
         let (silent, living) = text.split_once("mdev").unwrap();
-        assert_eq!(
-            [silent, living].map(|part| part.matches("10.0.").count()),
-            [300, 300]
-        );
+        assert_eq!([silent, living].map(|part| part.matches("10.0.").count()), [300, 300]);
     }
 
     #[test]
@@ -333,10 +290,7 @@ no reply from 252 hosts:  10.0.0.1  10.0.0.3-10.0.0.8  10.0.0.10-10.0.0.254
     fn silent_hosts_share_a_line_although_their_counts_differ() {
         let host = |host: u32| HostResult {
             name: format!("192.0.2.{host}"),
-            pings: PingCounts {
-                sent: 8,
-                ..PingCounts::default()
-            },
+            pings: PingCounts { sent: 8, ..PingCounts::default() },
             cause: match host {
                 9 => Cause::NameUnresolved,
                 _ => Cause::Missed(7 + host % 2),
@@ -362,10 +316,7 @@ no reply from 8 hosts:  192.0.2.1-192.0.2.8
             _ => &[1; 4],
         });
         let lines: Vec<_> = text.lines().collect();
-        assert!(
-            lines.len() < 24 && lines.iter().all(|line| line.len() < 80),
-            "{text}"
-        );
+        assert!(lines.len() < 24 && lines.iter().all(|line| line.len() < 80), "{text}");
         assert!(
             lines[2].starts_with("10.0.0.201 ") && lines[3].starts_with("10.0.0.101 "),
             "{text}"

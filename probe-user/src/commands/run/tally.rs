@@ -51,11 +51,7 @@ struct HostTally {
 
 impl HostTally {
     fn awaits_replies(&self, now: Moment) -> bool {
-        let longest = self
-            .pings
-            .times
-            .figures()
-            .map_or(0.0, |[_, _, max, _]| max / 1e3);
+        let longest = self.pings.times.figures().map_or(0.0, |[_, _, max, _]| max / 1e3);
         let wait = Duration::from_secs_f64(2.0 * longest).max(MIN_OVERDUE_WAIT);
         self.pings.unanswered() > 0 && now < self.last_missed + wait
     }
@@ -107,10 +103,7 @@ impl Tally {
 
     pub fn results(&self, live: &Live) -> Vec<HostResult> {
         let snapshot = live.snapshot();
-        snapshot
-            .readings(None)
-            .map(|reading| self.result(&reading))
-            .collect()
+        snapshot.readings(None).map(|reading| self.result(&reading)).collect()
     }
 
     fn result(&self, reading: &TargetReading<'_>) -> HostResult {
@@ -131,11 +124,7 @@ impl Tally {
             Cause::NoResult if pings.unsent > 0 => Cause::PingsUnsent,
             cause => cause,
         };
-        HostResult {
-            name: reading.target.label().to_string(),
-            pings,
-            cause,
-        }
+        HostResult { name: reading.target.label().to_string(), pings, cause }
     }
 }
 

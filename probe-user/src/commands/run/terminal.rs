@@ -77,11 +77,7 @@ pub fn hold_log() {
 async fn listen(args: &RunArgs, has_screen: bool) -> Result<Option<TcpListener>, BindError> {
     const ANY_PORT: &str = "127.0.0.1:0";
     if args.hosts.count.is_some() && !args.given.has_prefix::<RunArgs>("web.") {
-        return if has_screen {
-            bind(ANY_PORT).await.map(Some)
-        } else {
-            Ok(None)
-        };
+        return if has_screen { bind(ANY_PORT).await.map(Some) } else { Ok(None) };
     }
     match bind(&args.listen).await {
         Err(BindError::InUse(_)) if has_screen && args.listen == DEFAULT_LISTEN => {
@@ -128,11 +124,7 @@ pub async fn run(args: RunArgs, has_screen: bool) -> anyhow::Result<ExitCode> {
             address.set_ip(Ipv4Addr::LOCALHOST.into());
         }
         let api = ApiClient::new(HttpClient::default(), &format!("http://{address}"));
-        let mode = if is_list {
-            TopMode::List
-        } else {
-            TopMode::Pings
-        };
+        let mode = if is_list { TopMode::List } else { TopMode::Pings };
         top::show(api, mode, end).await
     } else {
         end.await;
@@ -147,16 +139,10 @@ pub async fn run(args: RunArgs, has_screen: bool) -> anyhow::Result<ExitCode> {
         // The terminal was closed, which is an ordinary end.
         return stopped.map(|()| code);
     }
-    verdict_output::print(summary::text(
-        hosts,
-        elapsed,
-        SummaryStyle { is_list, is_piped },
-    ))?;
+    verdict_output::print(summary::text(hosts, elapsed, SummaryStyle { is_list, is_piped }))?;
     if skipped > 0 {
         let lines = counted(skipped, "line");
-        verdict_output::print(format_args!(
-            "not pinged: the hosts in {lines} of the list\n"
-        ))?;
+        verdict_output::print(format_args!("not pinged: the hosts in {lines} of the list\n"))?;
     }
     stopped.and(shown).map(|()| code)
 }

@@ -25,9 +25,7 @@ const NAMED: usize = 10;
 pub(super) fn run(api: &ApiArgs) -> anyhow::Result<ExitCode> {
     let answer = async {
         let client = api.client()?;
-        let body = client
-            .ask(Method::GET, "archive/clusters", Bytes::new())
-            .await?;
+        let body = client.ask(Method::GET, "archive/clusters", Bytes::new()).await?;
         anyhow::Ok((read::<ClusterList>(&body)?, body, client.options))
     };
     let (ClusterList { clusters }, body, monitor) = match runtime()?.block_on(answer) {
@@ -47,11 +45,7 @@ pub(super) fn run(api: &ApiArgs) -> anyhow::Result<ExitCode> {
 
 /// Returns why the archive of the monitor's own cluster is behind, if it is.
 pub(super) fn archive_problem(fleet: &FleetSummary) -> Option<String> {
-    Some(
-        fleet.features.get("archive")?["problem"]
-            .as_str()?
-            .to_owned(),
-    )
+    Some(fleet.features.get("archive")?["problem"].as_str()?.to_owned())
 }
 
 fn status(clusters: &[ClusterSummary]) -> PluginStatus {
@@ -76,32 +70,16 @@ fn status(clusters: &[ClusterSummary]) -> PluginStatus {
 fn write(f: &mut fmt::Formatter<'_>, clusters: &[ClusterSummary], monitor: &str) -> fmt::Result {
     let mut incidents: Vec<_> = clusters
         .iter()
-        .flat_map(|cluster| {
-            cluster
-                .incidents
-                .iter()
-                .map(move |one| (one, &cluster.name))
-        })
+        .flat_map(|cluster| cluster.incidents.iter().map(move |one| (one, &cluster.name)))
         .collect();
     incidents.sort_by_key(|&(one, _)| std::cmp::Reverse((one.severity, one.peak > 1, &one.since)));
     incidents.truncate(NAMED);
     for (incident, cluster) in &incidents {
-        writeln!(
-            f,
-            "{} {cluster}: {}",
-            incident.severity.name(),
-            incident.summary
-        )?;
+        writeln!(f, "{} {cluster}: {}", incident.severity.name(), incident.summary)?;
     }
-    let open = clusters
-        .iter()
-        .map(|cluster| cluster.open_incidents)
-        .fold(0, usize::saturating_add);
+    let open = clusters.iter().map(|cluster| cluster.open_incidents).fold(0, usize::saturating_add);
     if let more @ 1.. = open.saturating_sub(incidents.len()) {
-        writeln!(
-            f,
-            "and {more} more: heartprobe incidents --all-clusters{monitor}"
-        )?;
+        writeln!(f, "and {more} more: heartprobe incidents --all-clusters{monitor}")?;
     }
     if open > 0 {
         writeln!(f)?;
@@ -123,10 +101,7 @@ fn write(f: &mut fmt::Formatter<'_>, clusters: &[ClusterSummary], monitor: &str)
 }
 
 fn row(cluster: &ClusterSummary) -> [String; 9] {
-    let (hosts, age) = (
-        &cluster.hosts,
-        rounded(cluster.age_seconds.saturating_mul(1_000)),
-    );
+    let (hosts, age) = (&cluster.hosts, rounded(cluster.age_seconds.saturating_mul(1_000)));
     [
         cluster.name.clone(),
         match cluster.state {
@@ -166,9 +141,6 @@ mod tests {
             cluster("fra", 1, 80, "2026-12-01T03:00:00Z"),
         ];
         let text = fmt::from_fn(|f| write(f, &clusters, "")).to_string();
-        assert!(
-            text.starts_with("critical fra: 80 down\ncritical ams: 1 down\n"),
-            "{text}"
-        );
+        assert!(text.starts_with("critical fra: 80 down\ncritical ams: 1 down\n"), "{text}");
     }
 }

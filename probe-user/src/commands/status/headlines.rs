@@ -13,17 +13,12 @@ const NEW: usize = 10;
 
 fn lasting(fleet: &FleetSummary) -> Vec<&IncidentReport> {
     let incidents = fleet.incidents.iter();
-    incidents
-        .filter(|incident| incident.until.is_none())
-        .collect()
+    incidents.filter(|incident| incident.until.is_none()).collect()
 }
 
 fn line(incident: &IncidentReport) -> String {
     // The total holds only for the moment of the page.
-    let summary = incident
-        .lasting_summary
-        .as_ref()
-        .unwrap_or(&incident.summary);
+    let summary = incident.lasting_summary.as_ref().unwrap_or(&incident.summary);
     format!("{} {summary}", incident.severity.name())
 }
 
@@ -58,10 +53,7 @@ pub(super) fn text(fleet: &FleetSummary, monitor: &str) -> String {
     }
     text.extend(lines(older, FEW, monitor));
     let text = text.join("\n");
-    format!(
-        "{text}\nfirst step: heartprobe incidents {}{monitor}\n\n",
-        first.id
-    )
+    format!("{text}\nfirst step: heartprobe incidents {}{monitor}\n\n", first.id)
 }
 
 #[cfg(test)]
@@ -75,13 +67,8 @@ mod tests {
         let mut fleet: FleetSummary =
             serde_json::from_str(r#"{"fit": true, "groups": []}"#).unwrap();
         assert_eq!(text(&fleet, ""), "");
-        let report = |id: &str| IncidentReport {
-            summary: id.to_owned(),
-            ..(&incident(id)).into()
-        };
-        fleet.incidents = ["a", "b", "c", "d", "v", "w", "x", "y", "z"]
-            .map(report)
-            .into();
+        let report = |id: &str| IncidentReport { summary: id.to_owned(), ..(&incident(id)).into() };
+        fleet.incidents = ["a", "b", "c", "d", "v", "w", "x", "y", "z"].map(report).into();
         fleet.incidents[8].until = Some(String::new());
         fleet.new_incidents = 4;
         assert_eq!(
@@ -90,9 +77,6 @@ mod tests {
              open for more than an hour:\ncritical v\ncritical w\ncritical x\nand 1 more: heartprobe incidents --url U\n\
              first step: heartprobe incidents a --url U\n\n"
         );
-        assert_eq!(
-            short(&fleet, "").last().unwrap(),
-            "and 5 more: heartprobe incidents"
-        );
+        assert_eq!(short(&fleet, "").last().unwrap(), "and 5 more: heartprobe incidents");
     }
 }

@@ -146,11 +146,7 @@ pub async fn ask_repeatedly(
             let answer = Box::pin(ask(&api, &query, &mut last)).await;
             // If nobody waits for it any more, there are no more queries either.
             let _ = answers.send(answer).await;
-            let pause = if start.elapsed() < WARM_UP {
-                FIRST_PAUSE
-            } else {
-                PAUSE
-            };
+            let pause = if start.elapsed() < WARM_UP { FIRST_PAUSE } else { PAUSE };
             // A ranking reads the whole fleet, so it gets at most a fifth of a core.
             let factor = if query.order.is_measured() { 4 } else { 1 };
             sleep(pause.max(begin.elapsed() * factor)).await;
@@ -216,9 +212,7 @@ async fn ask(
 /// Returns the lossiest hosts and then the slowest, each once.
 fn take_outliers(delays: &mut DelayReport) -> Vec<TargetSummary> {
     let mut hosts: Vec<_> = delays.lossiest.drain(..).take(LOSSIEST).collect();
-    delays
-        .slowest
-        .retain(|slow| hosts.iter().all(|lossy| lossy.id != slow.id));
+    delays.slowest.retain(|slow| hosts.iter().all(|lossy| lossy.id != slow.id));
     hosts.append(&mut delays.slowest);
     hosts
 }
@@ -259,10 +253,7 @@ fn event_filters(wanted: &TopQuery) -> String {
 impl LastEvents {
     async fn read(&mut self, api: &ApiClient, filters: String) -> anyhow::Result<Vec<ListedEvent>> {
         if self.filters != filters {
-            *self = Self {
-                filters,
-                ..Self::default()
-            };
+            *self = Self { filters, ..Self::default() };
         }
         let begin = Instant::now();
         let since = self.asked.map(|asked| asked.elapsed() + OVERLAP);

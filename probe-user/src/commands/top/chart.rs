@@ -49,10 +49,8 @@ pub fn draw_rtts(frame: &mut Frame<'_>, area: Rect, subject: &str, rtts: &[Drawn
         let decimals = usize::from(millis < 10.0) + usize::from(millis < 1.0);
         format!("{subject}, up to about {millis:.decimals$} ms; ░ is a missed ping")
     });
-    for (mark, meaning) in [
-        (PingMark::Unsent, "unsent"),
-        (PingMark::Overdue, "after the timeout"),
-    ] {
+    for (mark, meaning) in [(PingMark::Unsent, "unsent"), (PingMark::Overdue, "after the timeout")]
+    {
         if shown.clone().any(|ping| ping.err() == Some(mark)) {
             title.extend([", ", &sign(mark).content, " ", meaning]);
         }
@@ -60,11 +58,7 @@ pub fn draw_rtts(frame: &mut Frame<'_>, area: Rect, subject: &str, rtts: &[Drawn
     let block = rule(&title, false);
     let bars = block.inner(area);
     let chart = Sparkline::default()
-        .data(
-            shown
-                .clone()
-                .map(|rtt| rtt.ok().map(|rtt| (rtt * 1e9) as u64)),
-        )
+        .data(shown.clone().map(|rtt| rtt.ok().map(|rtt| (rtt * 1e9) as u64)))
         .direction(RenderDirection::RightToLeft)
         .fg(Color::Green)
         .block(block);

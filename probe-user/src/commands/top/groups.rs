@@ -33,13 +33,8 @@ const STATES: [State; 7] = [
 ];
 
 /// The states whose empty columns make room for the times on a narrow terminal, in this order.
-const OPTIONAL: [State; 5] = [
-    State::Pending,
-    State::Unknown,
-    State::Zombie,
-    State::Overloaded,
-    State::Critical,
-];
+const OPTIONAL: [State; 5] =
+    [State::Pending, State::Unknown, State::Zombie, State::Overloaded, State::Critical];
 
 /// A group's name gets at least this many columns, if it needs them.
 const NAME: usize = 14;
@@ -58,10 +53,7 @@ impl Column {
     }
 
     fn width(&self) -> u16 {
-        self.cells
-            .iter()
-            .map(String::len)
-            .fold(self.head.len().max(5), usize::max) as u16
+        self.cells.iter().map(String::len).fold(self.head.len().max(5), usize::max) as u16
     }
 
     fn cell(&self, row: usize) -> Line<'_> {
@@ -74,10 +66,7 @@ impl Column {
 
 pub fn draw(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAnswer) {
     let groups = &answer.summary.groups;
-    let name = 1 + widest(
-        groups.iter().map(|group| &*group.group).chain(["group"]),
-        NAME,
-    );
+    let name = 1 + widest(groups.iter().map(|group| &*group.group).chain(["group"]), NAME);
     let mut columns = counts(groups);
     if let Some(delays) = &answer.delays {
         let mut times = Vec::from(times(groups, delays));
@@ -87,43 +76,23 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAnswe
         }
         append_if_fits(&mut columns, times, area.width.saturating_sub(name));
     }
-    let head = columns
-        .iter()
-        .map(|column| Line::from(column.head).right_aligned());
+    let head = columns.iter().map(|column| Line::from(column.head).right_aligned());
     let head = Row::new([Line::from(" group")].into_iter().chain(head));
     let rows = groups.iter().enumerate().map(|(row, group)| {
-        let cells = columns
-            .iter()
-            .map(|column| column.cell(row).right_aligned());
-        Row::new(
-            [Line::from(format!(" {}", group.group))]
-                .into_iter()
-                .chain(cells),
-        )
+        let cells = columns.iter().map(|column| column.cell(row).right_aligned());
+        Row::new([Line::from(format!(" {}", group.group))].into_iter().chain(cells))
     });
-    let widths = columns
-        .iter()
-        .map(|column| Constraint::Length(column.width()));
+    let widths = columns.iter().map(|column| Constraint::Length(column.width()));
     let table = Table::new(rows, [Constraint::Fill(1)].into_iter().chain(widths));
     let is_chosen = view.list == TopList::Groups;
     let head = if is_chosen { head.bold() } else { head.dim() };
-    draw_list(
-        frame,
-        area,
-        table.header(head),
-        is_chosen.then_some(view.groups.line),
-    );
+    draw_list(frame, area, table.header(head), is_chosen.then_some(view.groups.line));
 }
 
 /// Appends the times, in place of empty columns if need be. They never displace a count.
 fn append_if_fits(columns: &mut Vec<Column>, times: Vec<Column>, room: u16) {
     let fits = |columns: &[Column]| {
-        columns
-            .iter()
-            .chain(&times)
-            .map(|column| column.width() + 1)
-            .sum::<u16>()
-            <= room
+        columns.iter().chain(&times).map(|column| column.width() + 1).sum::<u16>() <= room
     };
     for state in OPTIONAL {
         if !fits(columns) {
@@ -141,11 +110,7 @@ fn counts(groups: &[GroupSummary]) -> Vec<Column> {
             0 => NONE.to_owned(),
             count => count.to_string(),
         });
-        Column {
-            head,
-            cells: cells.collect(),
-            style,
-        }
+        Column { head, cells: cells.collect(), style }
     };
     let states = STATES.map(|state| {
         column(state.name(), style(state), &|group| {
@@ -157,11 +122,7 @@ fn counts(groups: &[GroupSummary]) -> Vec<Column> {
         column("lossy", style(State::Critical), &|group| group.lossy),
         // Hosts in maintenance are in no other column.
         column("maint.", Style::new(), &|group| {
-            group
-                .maintenance
-                .values()
-                .copied()
-                .fold(0, u64::saturating_add)
+            group.maintenance.values().copied().fold(0, u64::saturating_add)
         }),
     ];
     let others = others.into_iter().filter(|column| !column.is_empty());
@@ -169,21 +130,12 @@ fn counts(groups: &[GroupSummary]) -> Vec<Column> {
 }
 
 fn times(groups: &[GroupSummary], delays: &DelayReport) -> [Column; 3] {
-    let figures = delays
-        .groups
-        .iter()
-        .map(|group| (&group.group, &group.figures));
+    let figures = delays.groups.iter().map(|group| (&group.group, &group.figures));
     let figures: HashMap<_, _> = figures.collect();
     let column = |head, text: fn(&DelayFigures) -> String| {
-        let cells = groups
-            .iter()
-            .map(|group| figures.get(&group.group).copied());
+        let cells = groups.iter().map(|group| figures.get(&group.group).copied());
         let cells = cells.map(|figures| figures.map_or_else(|| NONE.to_owned(), text));
-        Column {
-            head,
-            cells: cells.collect(),
-            style: Style::new(),
-        }
+        Column { head, cells: cells.collect(), style: Style::new() }
     };
     [
         column(" median host", |figures| millis(figures.rtt_median_seconds)),

@@ -43,15 +43,10 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAnswe
     let (widths, rows): (_, Vec<_>) = if view.mode == TopMode::Fleet {
         let name = widest(names, NAME);
         let room = usize::from(rest(area, &[STATE, name, AGE, TIMES]));
-        let group = widest(
-            targets.iter().map(|target| &*target.id.group),
-            room.clamp(5, NAME),
-        );
+        let group = widest(targets.iter().map(|target| &*target.id.group), room.clamp(5, NAME));
         let widths = vec![STATE, group, name, AGE];
         let rest = rest(area, &widths);
-        let rows = targets
-            .iter()
-            .map(|target| fleet_row(target, [group, name, rest]));
+        let rows = targets.iter().map(|target| fleet_row(target, [group, name, rest]));
         (widths, rows.collect())
     } else {
         let room = rest(area, &[STATE, TIMES + MIN_SPARKLINE]);
@@ -64,26 +59,16 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAnswe
     if rest(area, &widths) >= TIMES && targets.iter().any(|target| times(target).is_some()) {
         rule = rule.title(Line::from(TIMES_HEAD).right_aligned());
     }
-    let widths = widths
-        .into_iter()
-        .map(Constraint::Length)
-        .chain([Constraint::Fill(1)]);
+    let widths = widths.into_iter().map(Constraint::Length).chain([Constraint::Fill(1)]);
     let table = Table::new(rows, widths).column_spacing(SPACING).block(rule);
     draw_list(frame, area, table, is_chosen.then_some(view.targets.line));
 }
 
 fn ping_row(target: &TargetSummary, name: u16, rest: u16) -> Row<'_> {
-    let has_answered = target
-        .pings
-        .as_ref()
-        .is_some_and(|pings| pings.answered > 0);
+    let has_answered = target.pings.as_ref().is_some_and(|pings| pings.answered > 0);
     let last = measurements(target, String::new(), rest).unwrap_or_else(|| {
         let age = short(target.verdict.age_seconds);
-        let since = if has_answered {
-            format!("for {age}: ")
-        } else {
-            String::new()
-        };
+        let since = if has_answered { format!("for {age}: ") } else { String::new() };
         fitted(format!("{since}{}", why(target)).into(), rest)
     });
     let row = Row::new([
@@ -116,23 +101,12 @@ fn fleet_row(target: &TargetSummary, [group, name, rest]: [u16; 3]) -> Row<'_> {
 /// host gets two lines.
 fn reason_and_times(target: &TargetSummary, width: u16) -> Vec<Line<'static>> {
     let reason = why_with_paging(target);
-    let needed = if is_well(target) {
-        TIMES + MIN_SPARKLINE
-    } else {
-        TIMES
-    };
+    let needed = if is_well(target) { TIMES + MIN_SPARKLINE } else { TIMES };
     let fits = Span::from(&*reason).width() + usize::from(needed) < width.into();
-    let prefix = if fits {
-        format!("{reason} ")
-    } else {
-        String::new()
-    };
+    let prefix = if fits { format!("{reason} ") } else { String::new() };
     match measurements(target, prefix, width) {
         Some(line) if fits || is_well(target) => vec![line],
-        line => [fitted(reason.into(), width)]
-            .into_iter()
-            .chain(line)
-            .collect(),
+        line => [fitted(reason.into(), width)].into_iter().chain(line).collect(),
     }
 }
 
@@ -143,18 +117,8 @@ fn measurements(target: &TargetSummary, prefix: String, width: u16) -> Option<Li
     let pings = marks(&target.sparkline, &target.ping_results);
     let pings = &pings[pings.len().saturating_sub(room)..];
     let gap = Span::from(" ".repeat(room - pings.len()));
-    let times = if target.loss > Some(0.0) {
-        times.yellow()
-    } else {
-        times
-    };
-    Some(
-        [prefix, gap]
-            .into_iter()
-            .chain(sparkline(pings))
-            .chain([times])
-            .collect(),
-    )
+    let times = if target.loss > Some(0.0) { times.yellow() } else { times };
+    Some([prefix, gap].into_iter().chain(sparkline(pings)).chain([times]).collect())
 }
 
 /// Returns a bar for each ping. The scale runs from the shortest time to at least twice that, so
@@ -183,10 +147,7 @@ fn title(answer: &TopAnswer) -> String {
     let group = query.group.as_ref();
     let group = group.map_or_else(String::new, |group| format!(" of group {group}"));
     if answer.lists_outliers {
-        return format!(
-            "no host{group} is {}; the lossiest and slowest",
-            absent_fault(answer)
-        );
+        return format!("no host{group} is {}; the lossiest and slowest", absent_fault(answer));
     }
     let hosts = match &*query.text {
         "" if query.is_for_trouble() => "hosts in trouble".to_owned(),

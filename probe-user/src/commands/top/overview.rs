@@ -45,11 +45,7 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAnswe
     let [groups, hidden, map, lists] = Layout::vertical([
         Constraint::Length(groups + 1),
         Constraint::Length((all > GROUPS).into()),
-        Constraint::Length(if has_map {
-            1 + map.min(area.height / MAP)
-        } else {
-            0
-        }),
+        Constraint::Length(if has_map { 1 + map.min(area.height / MAP) } else { 0 }),
         Constraint::Fill(1),
     ])
     .areas(area);
@@ -72,12 +68,7 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAnswe
         let cursor = (view.list == TopList::Events).then_some(view.events.line);
         draw_events(frame, below, answer, cursor);
     } else if let Some(marked) = answer.targets.targets.get(view.targets.line) {
-        draw_rtts(
-            frame,
-            below,
-            &marked.id.target,
-            &marks(&marked.sparkline, &marked.ping_results),
-        );
+        draw_rtts(frame, below, &marked.id.target, &marks(&marked.sparkline, &marked.ping_results));
     }
 }
 
@@ -91,17 +82,11 @@ fn wanted_states(fleet: &FleetStates, group: Option<&str>) -> Vec<u8> {
 /// Draws a sign for each host. Where they do not fit, each stands for several, and shows the worst of them.
 fn draw_map(frame: &mut Frame<'_>, area: Rect, states: &[u8], mode: TopMode) {
     let rows = area.height.saturating_sub(1);
-    let hosts = states
-        .len()
-        .div_ceil((usize::from(area.width) * usize::from(rows)).max(1))
-        .max(1);
+    let hosts = states.len().div_ceil((usize::from(area.width) * usize::from(rows)).max(1)).max(1);
     let worst = states.chunks(hosts).filter_map(|some| {
         some.iter().max_by_key(|&&host| {
             // In a sparse network, unused addresses would hide every living host.
-            (
-                mode != TopMode::Fleet && states::state(host).is_up(),
-                badness(host),
-            )
+            (mode != TopMode::Fleet && states::state(host).is_up(), badness(host))
         })
     });
     let signs: Vec<_> = worst
@@ -175,10 +160,5 @@ pub fn draw_events(frame: &mut Frame<'_>, area: Rect, answer: &TopAnswer, cursor
     let widths = widths.map(Constraint::Length).into_iter();
     let widths = widths.chain([Constraint::Fill(1)]);
     let table = Table::new(rows, widths).column_spacing(SPACING);
-    draw_list(
-        frame,
-        area,
-        table.block(rule("events", cursor.is_some())),
-        cursor,
-    );
+    draw_list(frame, area, table.block(rule("events", cursor.is_some())), cursor);
 }

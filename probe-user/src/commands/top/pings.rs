@@ -17,10 +17,7 @@ pub fn adapt(answer: &mut TopAnswer) {
     answer.summary.incidents.clear();
     answer.summary.mass_failures.clear();
     let opened = answer.opened.iter_mut().map(|opened| {
-        opened
-            .summary
-            .sparkline
-            .clone_from(&opened.recent_rtt_seconds);
+        opened.summary.sparkline.clone_from(&opened.recent_rtt_seconds);
         &mut opened.summary
     });
     for target in answer.targets.targets.iter_mut().chain(opened) {
@@ -43,9 +40,7 @@ pub fn adapt(answer: &mut TopAnswer) {
 fn loss_with_outages(target: &TargetSummary) -> Option<f64> {
     target.rtt_seconds.or(target.loss)?;
     let pings = marks(&target.sparkline, &target.ping_results);
-    let lost = pings
-        .iter()
-        .filter(|ping| ping.is_err_and(|mark| mark != PingMark::Overdue))
-        .count();
+    let lost =
+        pings.iter().filter(|ping| ping.is_err_and(|mark| mark != PingMark::Overdue)).count();
     (!pings.is_empty()).then(|| lost as f64 / pings.len() as f64)
 }

@@ -41,10 +41,7 @@ const HELP: &str = "
 
 /// Draws the whole screen.
 pub fn draw(frame: &mut Frame<'_>, view: &TopView, now: SystemTime) {
-    let notes = view
-        .answer
-        .as_ref()
-        .map(|answer| notes(&answer.summary, &view.options));
+    let notes = view.answer.as_ref().map(|answer| notes(&answer.summary, &view.options));
     let notes = notes.unwrap_or_default();
     let warning = view.recent_warning(now);
     let captions = captions(view, frame.area().width);
@@ -59,10 +56,8 @@ pub fn draw(frame: &mut Frame<'_>, view: &TopView, now: SystemTime) {
     .areas(frame.area());
     frame.render_widget(title(view, now), head);
     frame.render_widget(Paragraph::new(captions), caption);
-    let notes: Vec<_> = notes
-        .iter()
-        .map(|note| fitted(format!(" {note}").into(), below.width))
-        .collect();
+    let notes: Vec<_> =
+        notes.iter().map(|note| fitted(format!(" {note}").into(), below.width)).collect();
     frame.render_widget(Paragraph::new(notes).fg(Color::Yellow), below);
     if view.has_help {
         frame.render_widget(Paragraph::new(HELP).wrap(Wrap { trim: false }), body);
@@ -75,9 +70,10 @@ pub fn draw(frame: &mut Frame<'_>, view: &TopView, now: SystemTime) {
         }
     } else {
         let waiting = format!("asking {}", view.url);
-        let text = view.error.as_ref().map_or(waiting, |error| {
-            format!("{error}\n\nTrying again each second.")
-        });
+        let text = view
+            .error
+            .as_ref()
+            .map_or(waiting, |error| format!("{error}\n\nTrying again each second."));
         frame.render_widget(Paragraph::new(text).wrap(Wrap { trim: true }), body);
     }
     if let Some(text) = warning {
@@ -117,12 +113,8 @@ fn title(view: &TopView, now: SystemTime) -> Line<'_> {
         let count = without_behind(answer.summary.targets(state), state, behind);
         (count > 0).then(|| Span::styled(format!("{count} {}  ", state.name()), style(state)))
     });
-    let behind = (behind > 0).then(|| {
-        Span::styled(
-            format!("{behind} down behind a dead parent"),
-            style(State::Dead),
-        )
-    });
+    let behind = (behind > 0)
+        .then(|| Span::styled(format!("{behind} down behind a dead parent"), style(State::Dead)));
     [url].into_iter().chain(counts).chain(behind).collect()
 }
 

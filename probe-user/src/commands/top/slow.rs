@@ -41,11 +41,7 @@ pub fn mark(answer: &mut TopAnswer) {
             let verdict = &mut target.verdict;
             SLOW.clone_into(&mut verdict.state);
             verdict.cause = format!("{rtt} ms, usually {usual} ms");
-            verdict.age_seconds = answer
-                .at
-                .duration_since(since)
-                .unwrap_or_default()
-                .as_secs_f64();
+            verdict.age_seconds = answer.at.duration_since(since).unwrap_or_default().as_secs_f64();
         }
     }
 }

@@ -65,10 +65,7 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, answer: &TopAnswer, detail: &Targ
 /// Returns what is known, without what does not apply.
 fn facts(detail: &TargetDetail) -> Vec<(&'static str, String)> {
     let target = &detail.summary;
-    let labels = target
-        .labels
-        .iter()
-        .map(|(name, value)| format!("{name}={value}"));
+    let labels = target.labels.iter().map(|(name, value)| format!("{name}={value}"));
     let labels = labels.collect::<Vec<_>>().join("  ");
     let pings = target.pings.as_ref().map(|pings| {
         let (sent, answered, late) = (pings.sent, pings.answered, pings.late);
@@ -83,31 +80,18 @@ fn facts(detail: &TargetDetail) -> Vec<(&'static str, String)> {
     let rtt = rtt.map(milliseconds).into_iter().chain(quantiles);
     let rtt = rtt.collect::<Vec<_>>().join("; ");
     let path = target.worst_path.as_ref();
-    let path = path.map(|path| {
-        format!(
-            "from port {} loses {:.0} %",
-            path.source_port,
-            path.loss * 100.0
-        )
-    });
+    let path =
+        path.map(|path| format!("from port {} loses {:.0} %", path.source_port, path.loss * 100.0));
     let percent =
         |name: &str, part: Option<f64>| part.map(|part| format!("{name} {:.0} %", part * 100.0));
-    let load = [
-        percent("CPU", target.cpu_load),
-        percent("memory", target.memory_used),
-    ];
+    let load = [percent("CPU", target.cpu_load), percent("memory", target.memory_used)];
     let load = load.into_iter().flatten();
     let load = load.collect::<Vec<_>>().join(", ");
-    let jitter = target
-        .jitter_seconds
-        .map(|jitter| words::jitter(Some(jitter), target.rtt_seconds) + " ms");
+    let jitter =
+        target.jitter_seconds.map(|jitter| words::jitter(Some(jitter), target.rtt_seconds) + " ms");
     let overdue = detail.overdue_replies.zip(detail.overdue_rtt_seconds);
     let overdue = overdue.map(|(count, last)| {
-        format!(
-            "{}, the last after {:.0} ms",
-            words::overdue(count),
-            last * 1e3
-        )
+        format!("{}, the last after {:.0} ms", words::overdue(count), last * 1e3)
     });
     let facts = [
         ("since", Some(target.verdict.since.clone())),

@@ -33,12 +33,8 @@ fn target(name: &str, state: &str, missed: u32) -> Value {
 /// Returns what the monitor answers to the query, with these targets.
 fn answer(query: &TopQuery, targets: &[Value]) -> TopAnswer {
     let opened = query.opened.as_ref();
-    let opened = opened.map(|id| {
-        targets
-            .iter()
-            .find(|target| target["target"] == *id.target)
-            .unwrap()
-    });
+    let opened =
+        opened.map(|id| targets.iter().find(|target| target["target"] == *id.target).unwrap());
     let opened = opened.map(|target| serde_json::from_value(target.clone()).unwrap());
     let event = json!({
         "id": 7, "time": "1970-01-01T00:00:00Z", "group": "web", "target": "web-2", "service": null,
@@ -66,18 +62,13 @@ fn answer(query: &TopQuery, targets: &[Value]) -> TopAnswer {
 
 fn screen(view: &TopView, width: u16, height: u16, now: SystemTime) -> String {
     let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
-    terminal
-        .draw(|frame| screen::draw(frame, view, now))
-        .unwrap();
+    terminal.draw(|frame| screen::draw(frame, view, now)).unwrap();
     terminal.backend().to_string()
 }
 
 fn press(view: &mut TopView, keys: &[KeyCode]) {
     for &key in keys {
-        assert!(
-            view.press(KeyEvent::new(key, KeyModifiers::NONE))
-                .is_continue()
-        );
+        assert!(view.press(KeyEvent::new(key, KeyModifiers::NONE)).is_continue());
     }
 }
 
@@ -98,11 +89,7 @@ fn fleet_fits_on_the_smallest_terminal() {
 
 #[test]
 fn hosts_of_a_slow_incident_are_called_slow() {
-    let hosts = [
-        ("rerouted", "r7", 0.128),
-        ("spared", "r7", 0.088),
-        ("elsewhere", "r8", 0.128),
-    ];
+    let hosts = [("rerouted", "r7", 0.128), ("spared", "r7", 0.088), ("elsewhere", "r8", 0.128)];
     let targets = hosts.map(|(name, rack, rtt)| {
         let mut target = target(name, "up", 0);
         target["labels"]["rack"] = rack.into();
@@ -119,10 +106,7 @@ fn hosts_of_a_slow_incident_are_called_slow() {
     answer.lists_outliers = true;
     view.update(Ok(answer));
     let screen = screen(&view, 120, 30, NOW);
-    let slow: Vec<_> = screen
-        .lines()
-        .filter(|line| line.starts_with("\" slow "))
-        .collect();
+    let slow: Vec<_> = screen.lines().filter(|line| line.starts_with("\" slow ")).collect();
     assert!(
         matches!(slow[..], [line] if line.contains("rerouted") && line.contains("ms, usually 87")),
         "{screen}"
@@ -138,11 +122,8 @@ fn unannounced_hosts_and_wholly_dead_groups_come_first() {
         target["paging"] = json!({"state": state, "reason": "why"});
         target
     };
-    let targets = [
-        dead("stale", 4_000, "paged"),
-        dead("fresh", 60, "paged"),
-        dead("late", 4_000, "waiting"),
-    ];
+    let targets =
+        [dead("stale", 4_000, "paged"), dead("fresh", 60, "paged"), dead("late", 4_000, "waiting")];
     let mut view = view(&[]);
     let mut answer = answer(&view.query, &targets);
     answer.summary.groups = serde_json::from_value(json!([
@@ -153,20 +134,8 @@ fn unannounced_hosts_and_wholly_dead_groups_come_first() {
     answer.states.groups[0].states = "1M4E".to_owned();
     view.update(Ok(answer));
     let screen = screen(&view, 100, 24, NOW);
-    let parts = [
-        "\" ldap",
-        "\" web",
-        "●x✖!",
-        "!dead",
-        "late",
-        "No alert yet",
-        "fresh",
-        "stale",
-    ];
-    assert!(
-        parts.map(|part| screen.find(part).expect(part)).is_sorted(),
-        "{screen}"
-    );
+    let parts = ["\" ldap", "\" web", "●x✖!", "!dead", "late", "No alert yet", "fresh", "stale"];
+    assert!(parts.map(|part| screen.find(part).expect(part)).is_sorted(), "{screen}");
 }
 
 #[test]
@@ -182,12 +151,9 @@ fn hosts_behind_a_dead_parent_are_drawn_and_counted_as_down() {
     view.update(Ok(answer));
     let screen = screen(&view, 80, 24, NOW);
     let words = screen.split_whitespace().collect::<Vec<_>>().join(" ");
-    for expected in [
-        "1 dead 1 down behind a dead parent",
-        "web 2 - - 1 - - - 1",
-        "●✖●✖",
-        "down web web-3",
-    ] {
+    for expected in
+        ["1 dead 1 down behind a dead parent", "web 2 - - 1 - - - 1", "●✖●✖", "down web web-3"]
+    {
         assert!(words.contains(expected), "{expected}\n{screen}");
     }
 }
@@ -226,10 +192,7 @@ fn search_leads_to_the_first_host_that_it_finds() {
     let [one, two] = ["web-1", "web-2"].map(|name| target(name, "dead", 3));
     let mut view = view(&[one, two.clone()]);
     press(&mut view, &[KeyCode::Down, KeyCode::Tab]);
-    press(
-        &mut view,
-        &"/web-2".chars().map(KeyCode::Char).collect::<Vec<_>>(),
-    );
+    press(&mut view, &"/web-2".chars().map(KeyCode::Char).collect::<Vec<_>>());
     press(&mut view, &[KeyCode::Enter, KeyCode::Enter]);
     assert_eq!(view.query.opened, None, "the answer is still to come");
     view.update(Ok(answer(&view.query, &[two])));
@@ -247,10 +210,7 @@ fn long_reasons_end_with_an_ellipsis_and_begin_with_the_maintenance() {
     let line = seen.lines().find(|line| line.contains("long-name"));
     let line = line.unwrap();
     assert!(line.contains("long-namelong-namelon…  "), "{line}");
-    assert!(
-        line.contains(" in maintenance: a disk; ") && line.ends_with("…\""),
-        "{line}"
-    );
+    assert!(line.contains(" in maintenance: a disk; ") && line.ends_with("…\""), "{line}");
     press(&mut view, &[KeyCode::Enter]);
     view.update(Ok(answer(&view.query, &[host])));
     let seen = screen(&view, 80, 24, NOW);
@@ -262,12 +222,7 @@ fn typed_text_is_searched_for_and_commands_nothing() {
     let mut view = view(&[]);
     press(
         &mut view,
-        &[
-            KeyCode::Char('/'),
-            KeyCode::Char('q'),
-            KeyCode::Char('1'),
-            KeyCode::Backspace,
-        ],
+        &[KeyCode::Char('/'), KeyCode::Char('q'), KeyCode::Char('1'), KeyCode::Backspace],
     );
     assert!(screen(&view, 80, 24, NOW).contains("/q_"));
     press(&mut view, &[KeyCode::Enter]);
@@ -297,18 +252,12 @@ fn silent_monitor_is_named_with_the_age_of_what_is_shown() {
     let mut view = TopView::new("http://192.0.2.9:9862", "");
     view.update(Err(anyhow!("no answer: connection refused")));
     let seen = screen(&view, 80, 24, NOW);
-    assert!(
-        seen.contains("connection refused") && seen.contains("Trying again"),
-        "{seen}"
-    );
+    assert!(seen.contains("connection refused") && seen.contains("Trying again"), "{seen}");
     view.update(Ok(answer(&view.query, &[target("web-2", "dead", 3)])));
     assert!(!screen(&view, 80, 24, NOW).contains("refused"));
     view.update(Err(anyhow!("connection refused")));
     let seen = screen(&view, 80, 24, NOW + Duration::from_secs(70));
-    assert!(
-        seen.contains("1m 10s old: connection refused") && seen.contains("web-2"),
-        "{seen}"
-    );
+    assert!(seen.contains("1m 10s old: connection refused") && seen.contains("web-2"), "{seen}");
 }
 
 #[test]
@@ -341,10 +290,7 @@ fn groups_that_do_not_fit_are_counted_and_can_be_reached() {
     assert!(!screen(&with_groups(6), 80, 24, NOW).contains(" groups, "));
     let mut view = with_groups(9);
     let seen = screen(&view, 80, 24, NOW);
-    assert!(
-        seen.contains("6 of 9 groups") && !seen.contains("rack-9"),
-        "{seen}"
-    );
+    assert!(seen.contains("6 of 9 groups") && !seen.contains("rack-9"), "{seen}");
     press(&mut view, &[KeyCode::BackTab, KeyCode::End]);
     assert!(screen(&view, 80, 24, NOW).contains("rack-9"));
 }
@@ -353,9 +299,8 @@ fn groups_that_do_not_fit_are_counted_and_can_be_reached() {
 fn timed_view(mode: TopMode) -> TopView {
     let mut targets = [("web-1", "up"), ("web-2", "overloaded"), ("web-3", "dead")]
         .map(|(name, state)| target(name, state, 0));
-    for (target, cause) in targets
-        .iter_mut()
-        .zip(["answers in time", "its CPU is 99 % busy, above the limit"])
+    for (target, cause) in
+        targets.iter_mut().zip(["answers in time", "its CPU is 99 % busy, above the limit"])
     {
         target["cause"] = cause.into();
         target["sparkline"] = json!([0.0005, 0.001, null, 0.002, 0.0005]);
@@ -398,10 +343,7 @@ fn one_liner_shows_and_sorts_by_the_loss_of_the_sparkline() {
     (returned.loss, returned.sparkline) = (Some(0.0), vec![None, None, None, Some(0.001)]);
     view.update(Ok(answer));
     let seen = screen(&view, 80, 24, NOW);
-    assert!(
-        seen.find("75.0%").unwrap() < seen.find("20.0%").unwrap(),
-        "{seen}"
-    );
+    assert!(seen.find("75.0%").unwrap() < seen.find("20.0%").unwrap(), "{seen}");
 }
 
 #[test]
@@ -428,31 +370,19 @@ fn times_that_are_cut_have_no_heading() {
 fn times_displace_no_count_of_a_group() {
     let mut view = timed_view(TopMode::Fleet);
     let group = &mut view.answer.as_mut().unwrap().summary.groups[0];
-    for state in [
-        "up",
-        "overloaded",
-        "critical",
-        "dead",
-        "zombie",
-        "unknown",
-        "pending",
-    ] {
+    for state in ["up", "overloaded", "critical", "dead", "zombie", "unknown", "pending"] {
         group.targets.insert(state.to_owned(), 123_456);
     }
     let seen = screen(&view, 80, 24, NOW);
-    let row = seen
-        .lines()
-        .find(|line| line.starts_with("\" web "))
-        .unwrap();
+    let row = seen.lines().find(|line| line.starts_with("\" web ")).unwrap();
     assert_eq!(row.matches("123456").count(), 7, "{seen}");
 }
 
 #[test]
 fn older_monitor_is_not_asked_for_new_orders() {
-    for (mut view, expected) in [
-        (view(&[]), TopOrder::Worst),
-        (timed_view(TopMode::Fleet), TopOrder::Rtt),
-    ] {
+    for (mut view, expected) in
+        [(view(&[]), TopOrder::Worst), (timed_view(TopMode::Fleet), TopOrder::Rtt)]
+    {
         press(&mut view, &[KeyCode::Char('s'); 3]);
         assert_eq!(view.query.order, expected);
     }
@@ -464,9 +394,6 @@ fn warning_leaves_the_screen_until_another_comes() {
     for (text, seconds, is_shown) in [("one", 0, true), ("one", 60, false), ("two", 61, true)] {
         let now = NOW + Duration::from_secs(seconds);
         view.set_warning(Some(text.to_owned()), now);
-        assert_eq!(
-            screen(&view, 80, 24, now).contains(&format!("warning: {text}")),
-            is_shown
-        );
+        assert_eq!(screen(&view, 80, 24, now).contains(&format!("warning: {text}")), is_shown);
     }
 }

@@ -99,10 +99,7 @@ pub struct Cursor<T> {
 
 impl<T> Default for Cursor<T> {
     fn default() -> Self {
-        Self {
-            item: None,
-            line: 0,
-        }
+        Self { item: None, line: 0 }
     }
 }
 
@@ -192,13 +189,11 @@ impl TopView {
             self.query.all |= (1..=SMALL_FLEET).contains(&hosts.sum::<usize>());
         }
         if answer.query.order == TopOrder::Worst {
-            sort_by_rank(&mut answer.targets.targets, |target| {
-                match novelty(target) {
-                    Novelty::Unannounced => 0,
-                    Novelty::Usual if !answer.query.is_for_trouble() && is_well(target) => 3,
-                    Novelty::Usual => 1,
-                    Novelty::Old => 2,
-                }
+            sort_by_rank(&mut answer.targets.targets, |target| match novelty(target) {
+                Novelty::Unannounced => 0,
+                Novelty::Usual if !answer.query.is_for_trouble() && is_well(target) => 3,
+                Novelty::Usual => 1,
+                Novelty::Old => 2,
             });
         }
         self.answer = Some(answer);
@@ -247,10 +242,7 @@ impl TopView {
 
     fn next_order(&self) -> TopOrder {
         use TopOrder::{Answered, Configured, Jitter, Loss, Newest, Rtt, Worst};
-        let has_delays = self
-            .answer
-            .as_ref()
-            .is_some_and(|answer| answer.delays.is_some());
+        let has_delays = self.answer.as_ref().is_some_and(|answer| answer.delays.is_some());
         match self.query.order {
             Worst if self.mode != TopMode::Fleet => Answered,
             Worst => Newest,
@@ -320,10 +312,7 @@ impl TopView {
             TopList::Targets if answer.query.text != self.query.text => {}
             TopList::Targets => self.query.opened.clone_from(&self.targets.item),
             TopList::Events => {
-                let event = answer
-                    .events
-                    .get(self.events.line)
-                    .map(|listed| &listed.event);
+                let event = answer.events.get(self.events.line).map(|listed| &listed.event);
                 self.query.opened = event.map(|event| TargetId {
                     group: (*event.group).into(),
                     target: (*event.target).into(),
@@ -350,9 +339,7 @@ impl TopView {
 fn in_trouble(group: &GroupSummary) -> i128 {
     let states = State::ALL.into_iter();
     let states = states.filter(|state| state.severity() >= State::Unknown.severity());
-    let count: i128 = states
-        .map(|state| i128::from(group.without_maintenance(state)[0]))
-        .sum();
+    let count: i128 = states.map(|state| i128::from(group.without_maintenance(state)[0])).sum();
     let all: i128 = group.targets.values().copied().map(i128::from).sum();
     count * 1_000_000_000 / all.max(1)
 }

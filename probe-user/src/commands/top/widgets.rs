@@ -97,10 +97,8 @@ pub fn short(seconds: f64) -> String {
 
 /// Returns whether a target's state needs no explanation.
 pub fn is_well(target: &TargetSummary) -> bool {
-    matches!(
-        State::from_name(&target.verdict.state),
-        Some(State::Up | State::Pending)
-    ) && !target.lossy
+    matches!(State::from_name(&target.verdict.state), Some(State::Up | State::Pending))
+        && !target.lossy
         && !target.flapping
         && target.maintenance.is_none()
         && target.mtu_limit.is_none()

@@ -40,9 +40,7 @@ impl Footprint {
         let pid = setup.daemon.id();
         let _timing = enable_stats(Stats::RunTime).expect("root may");
         let sent = || {
-            agents.map_or_else(AgentCounts::default, |agents| {
-                agents.counts().expect("they run")
-            })
+            agents.map_or_else(AgentCounts::default, |agents| agents.counts().expect("they run"))
         };
         let counts = setup.daemon.counts();
         let (ebpf, sender) = (receive_time(pid), Agents::cpu_time());
@@ -98,12 +96,7 @@ impl Footprint {
         let memory = self.resident + self.maps - plain.resident - plain.maps;
         [
             at_most(&what, beat / ping, 1.0, digits),
-            at_most(
-                "bytes of a service",
-                memory / f64::from(services),
-                300.0,
-                digits,
-            ),
+            at_most("bytes of a service", memory / f64::from(services), 300.0, digits),
         ]
     }
 }
@@ -125,10 +118,8 @@ fn bpf_objects(pid: u32, id: &str) -> HashMap<u64, u64> {
     let files = fs::read_dir(format!("/proc/{pid}/fdinfo")).expect("the monitor runs");
     let objects = files.flatten().filter_map(|file| {
         let text = fs::read_to_string(file.path()).ok()?;
-        let field = |name: &str| {
-            text.lines()
-                .find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
-        };
+        let field =
+            |name: &str| text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
         field(id).zip(field("memlock:"))
     });
     objects.collect()

@@ -62,9 +62,7 @@ pub fn run(plan: &Plan) {
     // Opening the sessions is no routine work.
     thread::sleep(3 * BEAT_INTERVAL);
     let before = daemon.counts();
-    let own = cpu_per_ack(&agents, plan.window, || {
-        cpu_time(daemon.id()).unwrap_or(f64::NAN)
-    });
+    let own = cpu_per_ack(&agents, plan.window, || cpu_time(daemon.id()).unwrap_or(f64::NAN));
     let what = format!(
         "without eBPF at {} a second: CPU of a heartbeat ({}), relative to a bare loop ({})",
         digits(f64::from(hosts) / BEAT_INTERVAL.as_secs_f64()),
@@ -107,11 +105,7 @@ fn answer(socket: &Socket, is_over: impl Fn() -> bool) {
             let packet = Packet::from_bytes(datagram.bytes).ok();
             if let Some(beat) = packet.and_then(|packet| Beat::verify(&packet, &keys).ok()) {
                 let ack = beat.message().ack_expecting(interval, session);
-                outbox.push(
-                    datagram.source,
-                    datagram.local,
-                    ack.encode(&keys[0]).to_bytes(),
-                );
+                outbox.push(datagram.source, datagram.local, ack.encode(&keys[0]).to_bytes());
             }
         }
         socket.flush(&mut outbox);

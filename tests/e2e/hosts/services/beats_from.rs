@@ -33,17 +33,14 @@ fn heartbeats_count_only_from_the_address_of_their_host() {
     dns.set(HOST, "198.19.0.1");
     let service = || Service::of(HOST, "sql");
     let own = service().from("198.19.0.1").start(&net.fleet);
-    let refused = daemon
-        .until_service(HOST, "sql", State::Up, WITHIN)
-        .beats("forged");
+    let refused = daemon.until_service(HOST, "sql", State::Up, WITHIN).beats("forged");
 
     // eBPF would count the first of these, which continues the open session.
     let other = service().from("198.19.0.2").by_hand().start(&net.fleet);
     other.send(&own.withhold());
     other.send(&own.withhold().with_failure());
-    let scrape = daemon.until("both are refused", WITHIN, |scrape| {
-        scrape.beats("forged") == refused + 2
-    });
+    let scrape =
+        daemon.until("both are refused", WITHIN, |scrape| scrape.beats("forged") == refused + 2);
     assert_eq!(scrape.changes_to("dead"), 0, "{}", daemon.log());
     daemon.until_logged("beats_from: target requires");
     assert_eq!(daemon.lines_with("invalid signature"), [""; 0]);
@@ -110,20 +107,13 @@ fn host_with_a_short_name_is_found_by_its_other_address_family() {
     let net = Net::new();
     let _reflector = reflect(&net.fleet);
     let dns = Dns::start(&net.monitor);
-    dns.write(
-        "hosts",
-        &format!("198.19.0.1 {HOST}\n2001:db8:1::1 {HOST}\n"),
-    );
+    dns.write("hosts", &format!("198.19.0.1 {HOST}\n2001:db8:1::1 {HOST}\n"));
     let config = format!(
         "services: {{auto: true}}\ngroups: [{{name: db, services: [agent], targets: [{HOST}]}}]"
     );
     let daemon = Daemon::run_by(dns.heartprobe(), &net.monitor, &config);
     daemon.until_targets(1, "up", WITHIN);
-    let start = |name| {
-        Service::of("db", name)
-            .from("2001:db8:1::1")
-            .start(&net.fleet)
-    };
+    let start = |name| Service::of("db", name).from("2001:db8:1::1").start(&net.fleet);
     let _agent = start("agent");
     daemon.until_service(HOST, "agent", State::Up, WITHIN);
     let _unlisted = start("cron");

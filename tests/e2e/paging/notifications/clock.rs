@@ -22,11 +22,7 @@ const DEFAULTS: &str =
 fn tunnel_that_is_never_down_for_a_minute_pages() {
     require_root!("prometheus", "prometheus-alertmanager");
     let net = Net::new();
-    let (fleet, files, remote) = (
-        Racks::start(&net, 6, 8),
-        folder(),
-        net.monitor.attach("tun0"),
-    );
+    let (fleet, files, remote) = (Racks::start(&net, 6, 8), folder(), net.monitor.attach("tun0"));
     net.monitor.ip("addr add 198.18.200.1/24 dev tun0");
     remote.ip(&format!("addr add 198.18.200.2/24 dev {WIRE}"));
     remote.ip("route add local 198.18.201.0/24 dev lo");
@@ -42,10 +38,7 @@ fn tunnel_that_is_never_down_for_a_minute_pages() {
     fleet.kill(&host(1, 3));
     fleet.kill(&host(3, 4));
     let mut receivers = Receivers::start(&net.monitor);
-    let (daemon, up) = (
-        Daemon::run_in(files, &net.monitor, &config),
-        fleet.targets() + 126 - 2,
-    );
+    let (daemon, up) = (Daemon::run_in(files, &net.monitor, &config), fleet.targets() + 126 - 2);
     let _alerting = start_alerting(&net, up);
     receivers.expect_page("fleet: 2 of");
 
@@ -57,16 +50,8 @@ fn tunnel_that_is_never_down_for_a_minute_pages() {
     receivers.expect_page("site=nyc unreachable: tun0 is down; 126 hosts");
 
     let far = || daemon.json("report?group=far")["groups"][0].take();
-    assert!(
-        eventually(WITHIN, || far()["outages"] == 2 * 126),
-        "{}",
-        far()
-    );
-    assert!(
-        far()["down_seconds"].as_f64().unwrap() > 126.0 * 60.0,
-        "{}",
-        far()
-    );
+    assert!(eventually(WITHIN, || far()["outages"] == 2 * 126), "{}", far());
+    assert!(far()["down_seconds"].as_f64().unwrap() > 126.0 * 60.0, "{}", far());
     let report = printed(&net.monitor, "report --since 1h");
     assert!(report.contains("site=nyc unreachable"), "{report}");
 }
@@ -106,11 +91,7 @@ fn hosts_that_die_during_a_restart_page_although_their_list_is_late() {
             .iter()
             .any(|message| message.text.starts_with(&format!("{}: down", host(1, 2))))
     };
-    assert!(
-        eventually(WITHIN, has_paged),
-        "{:#?}",
-        receivers.of("pager")
-    );
+    assert!(eventually(WITHIN, has_paged), "{:#?}", receivers.of("pager"));
     daemon.logged_once("incident opened");
 }
 
@@ -148,9 +129,8 @@ fn no_switch_sidecar_or_known_dead_service_hides_a_later_failure() {
 
     let target = HOST;
     drop((shipper, exporter));
-    receivers.expect_page(&format!(
-        "{target}: not serving; the services exporter and shipper are down"
-    ));
+    receivers
+        .expect_page(&format!("{target}: not serving; the services exporter and shipper are down"));
     drop(postgres);
     receivers.expect_page(&format!("postgres on {target}: down"));
     let postgres = beat("postgres");
@@ -158,10 +138,7 @@ fn no_switch_sidecar_or_known_dead_service_hides_a_later_failure() {
     fleet.revive(&host(0, 250));
     receivers.expect_resolved(&["tor-r00"]);
 
-    printed(
-        &net.monitor,
-        "maintenance add sql --until-up --reason later",
-    );
+    printed(&net.monitor, "maintenance add sql --until-up --reason later");
     receivers.expect_resolved(&[target]);
     drop(postgres);
     fleet.lose(&format!("ip daddr {HOST}"), 100);
@@ -173,9 +150,7 @@ fn maintenance_ends_the_pages_of_groups_that_have_lost_their_hosts() {
     require_root!("nft", "prometheus", "prometheus-alertmanager");
     let net = Net::new();
     let (fleet, files) = (Racks::start(&net, 6, 8), folder());
-    let groups = fleet
-        .configure(files.path())
-        .replace("name: web,", "name: web, min_up: 5,");
+    let groups = fleet.configure(files.path()).replace("name: web,", "name: web, min_up: 5,");
     let mut receivers = Receivers::start(&net.monitor);
     let daemon = Daemon::run_in(
         files,
@@ -185,41 +160,22 @@ fn maintenance_ends_the_pages_of_groups_that_have_lost_their_hosts() {
     let _alerting = start_alerting(&net, fleet.targets());
     daemon.write("web.json", "[]");
     receivers.expect_page("group=web: no host is listed, but min_up is 5");
-    printed(
-        &net.monitor,
-        "maintenance add web --for 1h --reason rebuild",
-    );
+    printed(&net.monitor, "maintenance add web --for 1h --reason rebuild");
     receivers.expect_resolved(&["group=web"]);
 
     // One known dead host does not excuse the loss of the others.
     fleet.kill(&host(1, 2));
     receivers.expect_page(&format!("{}: down", host(1, 2)));
-    printed(
-        &net.monitor,
-        "maintenance add db --until-up --reason broken",
-    );
+    printed(&net.monitor, "maintenance add db --until-up --reason broken");
     receivers.next("resolved", 1);
     fleet.lose("ip daddr & 0.0.0.251 == 0.0.0.2", 100);
     receivers.expect_page("group=db: 11 of 12 hosts down");
-    daemon.write(
-        "db.json",
-        &format!(r#"[{{"targets": ["{}"]}}]"#, host(1, 2)),
-    );
+    daemon.write("db.json", &format!(r#"[{{"targets": ["{}"]}}]"#, host(1, 2)));
     let is_closed = || daemon.lines_with("incident ended").len() > 2;
-    assert!(
-        !eventually(Duration::from_secs(12), is_closed),
-        "{}",
-        daemon.log()
-    );
+    assert!(!eventually(Duration::from_secs(12), is_closed), "{}", daemon.log());
     let metrics = daemon.metrics();
-    let series = metrics
-        .lines()
-        .find(|line| line.contains(r#"scope="group=db""#))
-        .unwrap();
+    let series = metrics.lines().find(|line| line.contains(r#"scope="group=db""#)).unwrap();
     let id = &series.split_once(r#",id=""#).unwrap().1[..12];
-    printed(
-        &net.monitor,
-        &format!("maintenance add --incident {id} --until-up --reason retired"),
-    );
+    printed(&net.monitor, &format!("maintenance add --incident {id} --until-up --reason retired"));
     receivers.expect_resolved(&["group=db"]);
 }

@@ -39,12 +39,8 @@ fn neither_backoff_nor_inventory_nor_maintenance_hides_an_outage() {
     let [db, new] = ["db.json", "new.json"].map(|name| files.path().join(name));
     fs::write(&new, r#"[{"targets": ["198.19.99.1"]}]"#).unwrap();
     let primary = format!("name: db, overrides: [{{match: {PRIMARY}, incident_after: 0s}}],");
-    let config = [
-        CONFIG,
-        &fleet.configure(files.path()).replace("name: db,", &primary),
-        NEW,
-    ]
-    .concat();
+    let config =
+        [CONFIG, &fleet.configure(files.path()).replace("name: db,", &primary), NEW].concat();
     let mut receivers = Receivers::start(&net.monitor);
     (12..36).for_each(|rack| fleet.kill(&host(rack, 40 + rack)));
     let daemon = Daemon::run_in(files, &net.monitor, &config);
@@ -64,12 +60,7 @@ fn neither_backoff_nor_inventory_nor_maintenance_hides_an_outage() {
     for replica in &replicas {
         fleet.kill(replica);
     }
-    until_field(
-        &daemon,
-        &format!("db/{}", replicas[1]),
-        "/paging/state",
-        Some("waiting"),
-    );
+    until_field(&daemon, &format!("db/{}", replicas[1]), "/paging/state", Some("waiting"));
     fleet.kill(PRIMARY);
     receivers.expect_page(&format!(
         "{PRIMARY}: down; no reply to 3 probes in a row; in group db, 29 of 800 hosts are down now"
@@ -84,24 +75,14 @@ fn neither_backoff_nor_inventory_nor_maintenance_hides_an_outage() {
     daemon.reload(&config.replace("name: db,", "name: sql,"));
     let pings = |scrape: &Scrape| scrape.sum("heartprobe_rtt_seconds_count", &[("group", "new")]);
     let before = pings(&daemon.scrape());
-    daemon.until("resolve_after has passed", WITHIN, |scrape| {
-        pings(scrape) > before + 6
-    });
-    until_field(
-        &daemon,
-        &format!("sql/{PRIMARY}"),
-        "/paging/state",
-        Some("paged"),
-    );
+    daemon.until("resolve_after has passed", WITHIN, |scrape| pings(scrape) > before + 6);
+    until_field(&daemon, &format!("sql/{PRIMARY}"), "/paging/state", Some("paged"));
     receivers.expect_nothing();
 
     // A switch ignores pings and is marked as known dead. Later its rack dies.
     fleet.kill(&host(9, 250));
     until_field(&daemon, "switch/tor-r09", "/state", Some("dead"));
-    printed(
-        &net.monitor,
-        "maintenance add tor-r09 --until-up --reason filtered",
-    );
+    printed(&net.monitor, "maintenance add tor-r09 --until-up --reason filtered");
     until_field(&daemon, "switch/tor-r09", "/paging/state", Some("excused"));
     fleet.kill(&rack(9));
     receivers.expect_page("rack=r09: 80 of 81 hosts down");

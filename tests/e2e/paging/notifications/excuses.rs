@@ -26,10 +26,7 @@ fn database_pages_behind_a_switch_that_only_ignores_pings_in_its_window() {
     let mut receivers = Receivers::start(&net.monitor);
     let daemon = Daemon::run_in(files, &net.monitor, &config);
     let _alerting = start_alerting(&net, fleet.targets());
-    printed(
-        &net.monitor,
-        "maintenance add switch --for 1h --reason firmware",
-    );
+    printed(&net.monitor, "maintenance add switch --for 1h --reason firmware");
 
     // One switch takes its rack along, and the other still forwards.
     fleet.kill(&rack(1));

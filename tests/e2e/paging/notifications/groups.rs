@@ -96,12 +96,6 @@ fn check_config_shows_when_groups_page() {
         "{sound}"
     );
     assert_eq!(warnings(&sound), [false; 2]);
-    assert_eq!(
-        warnings(&check("min_up: 3, shared_incident_after: 5m")),
-        [true; 2]
-    );
-    assert_eq!(
-        warnings(&check("min_up: 3, file_sd_configs: [{files: ['*.json']}]")),
-        [false; 2]
-    );
+    assert_eq!(warnings(&check("min_up: 3, shared_incident_after: 5m")), [true; 2]);
+    assert_eq!(warnings(&check("min_up: 3, file_sd_configs: [{files: ['*.json']}]")), [false; 2]);
 }

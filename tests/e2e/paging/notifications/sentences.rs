@@ -14,9 +14,7 @@ use crate::paging::incidents::printed;
 const DEFAULTS: &str = "defaults: {interval: 1s, timeout: 900ms, late_after: 900ms, witnesses: off, incident_after: 0s}\n";
 
 fn shows(browser: &Browser<'_>, selector: &str, pattern: &str) {
-    browser.until(&format!(
-        "/{pattern}/.test(document.querySelector('{selector}')?.innerText)"
-    ));
+    browser.until(&format!("/{pattern}/.test(document.querySelector('{selector}')?.innerText)"));
 }
 
 #[test]
@@ -24,10 +22,8 @@ fn outage_that_is_over_before_the_first_scrape_pages_with_its_true_count() {
     require_root!("prometheus", "prometheus-alertmanager");
     let net = Net::new();
     let (fleet, files) = (Racks::start(&net, 6, 8), folder());
-    let config = format!(
-        "{DEFAULTS}incidents: {{resolve_after: 5m}}\n{}",
-        fleet.configure(files.path())
-    );
+    let config =
+        format!("{DEFAULTS}incidents: {{resolve_after: 5m}}\n{}", fleet.configure(files.path()));
     let mut receivers = Receivers::start(&net.monitor);
     let daemon = Daemon::run_in(files, &net.monitor, &config);
     daemon.until_targets(fleet.targets().into(), "up", WITHIN);
@@ -53,28 +49,15 @@ fn page_shows_how_many_hosts_of_a_group_work_now() {
     require_root!("chromium", "chromedriver");
     let net = Net::new();
     let (fleet, files) = (Racks::start(&net, 3, 12), folder());
-    let groups = fleet
-        .configure(files.path())
-        .replace("name: web,", "name: web, min_up: 9,");
+    let groups = fleet.configure(files.path()).replace("name: web,", "name: web, min_up: 9,");
     let daemon = Daemon::run_in(files, &net.monitor, &format!("{DEFAULTS}{groups}"));
     daemon.until_targets(fleet.targets().into(), "up", WITHIN);
     daemon.write("web.json", "[]");
     let browser = Browser::start(&net.monitor);
     browser.open(&format!("http://{}/", Daemon::web()));
-    shows(
-        &browser,
-        "#headlines",
-        "group=web no host is listed, but min_up is 9",
-    );
-    daemon.write(
-        "web.json",
-        &format!(r#"[{{"targets": ["{}"]}}]"#, host(0, 1)),
-    );
-    shows(
-        &browser,
-        "#headlines",
-        "group=web 1 of 1 host working, but min_up is 9",
-    );
+    shows(&browser, "#headlines", "group=web no host is listed, but min_up is 9");
+    daemon.write("web.json", &format!(r#"[{{"targets": ["{}"]}}]"#, host(0, 1)));
+    shows(&browser, "#headlines", "group=web 1 of 1 host working, but min_up is 9");
 }
 
 #[test]
@@ -96,12 +79,7 @@ fn page_shows_a_dead_site_with_one_count_for_all_owners() {
     browser.open(&format!("http://{}/", Daemon::web()));
 
     fleet.kill(FRA);
-    for part in [
-        "24 with team=web",
-        "24 with team=db",
-        "24 with team=cache",
-        "28 without team",
-    ] {
+    for part in ["24 with team=web", "24 with team=db", "24 with team=cache", "28 without team"] {
         shows(
             &browser,
             "#headlines",
@@ -113,21 +91,10 @@ fn page_shows_a_dead_site_with_one_count_for_all_owners() {
 
     // The offered command works as it is.
     browser.click("#headlines a");
-    shows(
-        &browser,
-        ".command code",
-        "^heartprobe maintenance add .* --until-up",
-    );
+    shows(&browser, ".command code", "^heartprobe maintenance add .* --until-up");
     browser.click(".command button");
     let command = browser.run("return getSelection().toString()");
-    printed(
-        &net.monitor,
-        command
-            .as_str()
-            .unwrap()
-            .strip_prefix("heartprobe ")
-            .unwrap(),
-    );
+    printed(&net.monitor, command.as_str().unwrap().strip_prefix("heartprobe ").unwrap());
     shows(&browser, ".verdict", "not recovered, but in maintenance");
     browser.until("!document.querySelector('.command')");
 }

@@ -55,10 +55,8 @@ fn site_that_goes_dark_pages_and_its_new_disk_ends_its_alerts() {
     prometheus.until(&hosts, &["44"]);
 
     // Incidents of one scope are separate pages.
-    let blackhole = |verb, hosts| {
-        net.fleet
-            .ip(&format!("route {verb} blackhole {hosts} table local"))
-    };
+    let blackhole =
+        |verb, hosts| net.fleet.ip(&format!("route {verb} blackhole {hosts} table local"));
     for (hosts, count) in HOSTS.into_iter().zip([30, 14]) {
         blackhole("add", hosts);
         let page = receivers.next("firing", 1).concat();
@@ -76,9 +74,6 @@ fn site_that_goes_dark_pages_and_its_new_disk_ends_its_alerts() {
     blackhole("del", HOSTS[1]);
     let _second = start_second();
     let resolved = receivers.next("resolved", 2).concat();
-    assert!(
-        resolved.contains(&dark) && resolved.contains(" of 14 hosts down"),
-        "{resolved}"
-    );
+    assert!(resolved.contains(&dark) && resolved.contains(" of 14 hosts down"), "{resolved}");
     receivers.expect_nothing();
 }

@@ -21,9 +21,7 @@ const ABSENT: &str = "No monitor watches the hosts.";
 
 fn assert_no_page_needs_details(daemon: &Daemon<'_>) {
     let details = daemon.get("/metrics?collect[]=details").unwrap().body;
-    let families = details
-        .lines()
-        .filter_map(|line| line.strip_prefix("# TYPE "));
+    let families = details.lines().filter_map(|line| line.strip_prefix("# TYPE "));
     let families: Vec<_> = families.filter_map(|line| line.split(' ').next()).collect();
     let rules = sped_up("prometheus/heartprobe.rules.yml");
     let needing = rules

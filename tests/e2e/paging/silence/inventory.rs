@@ -19,10 +19,7 @@ fn renamed_hosts_stay_up_and_share_one_ticket() {
                 ["198.18.0.2", "198.19.0.2", "198.19.0.3", "198.19.0.4"][number as usize]
             );
             fs::write(&file, config).unwrap();
-            Process::start(
-                &net.fleet,
-                heartprobe().args(["agent", "--config.file"]).arg(file),
-            )
+            Process::start(&net.fleet, heartprobe().args(["agent", "--config.file"]).arg(file))
         };
         (0_u8..).zip(names).map(start).collect::<Vec<_>>()
     };
@@ -49,10 +46,7 @@ fn renamed_hosts_stay_up_and_share_one_ticket() {
     let new = agents(["ip-198-18-0-2", "WEB-2", "web-3.example.org", "standby"]);
     pager.until(&["start warning unwatched=renamed", "4 hosts", "db/db-1"]);
     let scrape = daemon.until_targets(6, "up", WITHIN);
-    assert_eq!(
-        ["dead", "zombie"].map(|state| scrape.changes_to(state)),
-        [0; 2]
-    );
+    assert_eq!(["dead", "zombie"].map(|state| scrape.changes_to(state)), [0; 2]);
     assert_eq!(pager.with("start").len(), 1, "{:#?}", pager.with(""));
 
     // The monitor saves the names of dead hosts.
@@ -78,10 +72,7 @@ fn each_group_without_its_targets_gets_a_ticket_that_holds_no_secret() {
     });
     let _broken_pager = http::serve(&net.monitor, ([127, 0, 0, 1], 9082).into(), |mut stream| {
         let _ = stream.read(&mut vec![0; 1 << 16]);
-        let _ = write!(
-            stream,
-            "HTTP/1.1 404 Not Found\r\nContent-Length: 10\r\n\r\nno /sesame"
-        );
+        let _ = write!(stream, "HTTP/1.1 404 Not Found\r\nContent-Length: 10\r\n\r\nno /sesame");
     });
     let broken =
         "}, {name: old, trigger: incidents, webhook: {url: 'http://127.0.0.1:9082/sesame'}}]";
@@ -94,10 +85,7 @@ fn each_group_without_its_targets_gets_a_ticket_that_holds_no_secret() {
         PAGER.replace("}]", broken),
         racks.configure(files.path())
     );
-    let (one, batch) = (
-        r#"[{"targets": ["198.19.200.2"]}]"#,
-        files.path().join("batch.json"),
-    );
+    let (one, batch) = (r#"[{"targets": ["198.19.200.2"]}]"#, files.path().join("batch.json"));
     fs::write(files.path().join("one.json"), one).unwrap();
     let daemon = Daemon::run_unready(files, &net.monitor, &config);
     daemon.until_targets(u64::from(racks.targets()) - 1, "up", WITHIN);
@@ -110,30 +98,16 @@ fn each_group_without_its_targets_gets_a_ticket_that_holds_no_secret() {
     daemon.until("the slow list is read", WITHIN, |scrape| {
         scrape.state("198.19.200.1") == Some(State::Up)
     });
-    daemon.write(
-        "cache.json",
-        r#"[{"targets": ["198.19.200.3", "token=sesame"]}]"#,
-    );
+    daemon.write("cache.json", r#"[{"targets": ["198.19.200.3", "token=sesame"]}]"#);
 
     for group in ["web", "batch", "typo", "dropped"] {
-        pager.until(&[
-            "start warning unwatched=empty",
-            &format!("group {group} has no targets"),
-        ]);
+        pager.until(&["start warning unwatched=empty", &format!("group {group} has no targets")]);
     }
     pager.until(&["start warning unwatched=discovery: group db", "db.json:1;"]);
-    pager.until(&[
-        "start warning unwatched=discovery/cache/invalid",
-        "cache.json:1;",
-    ]);
+    pager.until(&["start warning unwatched=discovery/cache/invalid", "cache.json:1;"]);
     pager.until(&["start warning unwatched=reload", "heartprobe.yml:13;"]);
     pager.until(&["start warning unwatched=notifications", "404"]);
-    assert_eq!(
-        pager.with("start warning unwatched=").len(),
-        8,
-        "{:#?}",
-        pager.with("")
-    );
+    assert_eq!(pager.with("start warning unwatched=").len(), 8, "{:#?}", pager.with(""));
     assert_eq!(daemon.lines_with("has stalled"), [""; 0]);
     let reload = daemon.json("monitor")["config"].to_string();
     for public in [pager.with("").concat(), daemon.metrics(), reload] {
@@ -156,11 +130,7 @@ fn emptied_file_of_a_site_gets_a_ticket_despite_a_restart() {
     let (net, files) = (Net::new(), folder());
     let pager = Pager::start(&[&net.monitor]);
     let lon = r#"[{"targets": ["198.19.2.1"]}]"#;
-    for (site, list) in [
-        ("ams", "[]"),
-        ("fra", r#"[{"targets": ["198.19.1.1"]}]"#),
-        ("lon", lon),
-    ] {
+    for (site, list) in [("ams", "[]"), ("fra", r#"[{"targets": ["198.19.1.1"]}]"#), ("lon", lon)] {
         fs::write(files.path().join(format!("site-{site}.json")), list).unwrap();
     }
     let config = format!(
@@ -174,10 +144,7 @@ fn emptied_file_of_a_site_gets_a_ticket_despite_a_restart() {
     daemon.write("site-lon.json", "[]");
     daemon.until_targets(2, "up", WITHIN);
     let daemon = daemon.restart(Signal::TERM);
-    pager.until(&[
-        "start warning unwatched=empty: group web has lost",
-        "site-lon.json",
-    ]);
+    pager.until(&["start warning unwatched=empty: group web has lost", "site-lon.json"]);
     daemon.write("site-lon.json", lon);
     pager.until(&["end warning unwatched=empty"]);
     assert_eq!(pager.with("start").len(), 1, "{:#?}", pager.with(""));
@@ -201,8 +168,7 @@ fn each_file_that_is_emptied_during_an_upgrade_gets_a_ticket() {
     let _daemon = daemon.restart_unready(Signal::TERM, || {
         // Release 0.5.0 saves only the lists themselves.
         let mut find = std::process::Command::new("find");
-        find.arg(&root)
-            .args(["-name", "*.emptied", "-print", "-delete"]);
+        find.arg(&root).args(["-name", "*.emptied", "-print", "-delete"]);
         assert!(!find.output().unwrap().stdout.is_empty());
         write(1, "[]");
         write(2, "[]");

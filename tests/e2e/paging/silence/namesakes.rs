@@ -40,12 +40,7 @@ fn check_config(folder: &Path, config: &str) -> String {
 #[track_caller]
 fn until_state(daemon: &Daemon<'_>, host: &str, state: &str) {
     let target = || daemon.json(&format!("targets/{host}"));
-    assert!(
-        eventually(WITHIN, || target()["state"] == state),
-        "{}\n{}",
-        target(),
-        daemon.log()
-    );
+    assert!(eventually(WITHIN, || target()["state"] == state), "{}\n{}", target(), daemon.log());
 }
 
 #[test]
@@ -67,9 +62,7 @@ groups:
         group("net", "")
     );
     let ask = |command: &str| {
-        let output = net
-            .monitor
-            .enter(|| heartprobe().args(command.split(' ')).output().unwrap());
+        let output = net.monitor.enter(|| heartprobe().args(command.split(' ')).output().unwrap());
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stdout).unwrap()
     };
@@ -83,21 +76,12 @@ groups:
     let warning = format!("first listed, gw@{first} in {}/net.json", path.display());
     daemon.logged_once(&warning);
     let checked = check_config(&path, &config);
-    assert!(
-        checked.contains(&warning) && !checked.contains("not a target"),
-        "{checked}"
-    );
+    assert!(checked.contains(&warning) && !checked.contains("not a target"), "{checked}");
 
     drop((first_host, child_host));
     until_state(&daemon, "net/gw", "dead");
     until_state(&daemon, &format!("pcs/{child}"), "unknown");
-    assert!(
-        daemon
-            .get("/badge/net/gw.svg")
-            .unwrap()
-            .body
-            .contains("dead, in maintenance")
-    );
+    assert!(daemon.get("/badge/net/gw.svg").unwrap().body.contains("dead, in maintenance"));
     for url in ["/health/gw", "/health/net/gw"] {
         assert_eq!(daemon.get(url).unwrap().status, 503);
     }
@@ -108,11 +92,7 @@ groups:
     ask("maintenance end gw");
     pager.until(&["start critical", first]);
     let cycled = || fs::read_to_string(path.join("cycled")).unwrap_or_default();
-    assert!(
-        eventually(WITHIN, || !cycled().is_empty()),
-        "{}",
-        daemon.log()
-    );
+    assert!(eventually(WITHIN, || !cycled().is_empty()), "{}", daemon.log());
     assert_eq!(cycled(), format!("gw@{first}\n"));
 }
 
@@ -135,17 +115,12 @@ fn newcomer_that_is_listed_first_takes_neither_name_nor_window() {
         assert_eq!(daemon.json("maintenance")[0]["first"][0]["target"], holder);
     };
     check(&daemon);
-    assert!(eventually(WITHIN, || path
-        .join("name-holders.json.gz")
-        .exists()));
+    assert!(eventually(WITHIN, || path.join("name-holders.json.gz").exists()));
     let daemon = daemon.restart(Signal::KILL);
     check(&daemon);
 
     list(&path, "net", &[("gw", new)]);
-    assert!(eventually(
-        WITHIN,
-        || daemon.json("targets/net/gw")["target"] == "gw"
-    ));
+    assert!(eventually(WITHIN, || daemon.json("targets/net/gw")["target"] == "gw"));
     assert_eq!(daemon.json("maintenance")[0]["targets"], 0);
 }
 
@@ -156,11 +131,7 @@ fn heartbeats_of_staging_do_not_keep_production_alive() {
     let dns = Dns::start(&net.monitor);
     dns.set("sql-1.staging.example.org", "198.19.0.2");
     list(files.path(), "prod", &[("sql-1", "198.19.0.1")]);
-    list(
-        files.path(),
-        "staging",
-        &[("sql-1", "sql-1.staging.example.org")],
-    );
+    list(files.path(), "staging", &[("sql-1", "sql-1.staging.example.org")]);
     let groups =
         group("prod", "services: [sql]") + &group("staging", "services: [sql], pings: off");
     let config = format!("{PAGER}{DEFAULTS}groups:\n{groups}");
@@ -172,10 +143,7 @@ fn heartbeats_of_staging_do_not_keep_production_alive() {
     let host = Host::start(&net.fleet, "198.19.0.1");
     let daemon = Daemon::run_by_in(dns.heartprobe(), files, &net.monitor, &config);
     let [prod, staging] = [("198.19.0.1", 1), ("198.19.0.2", 2)].map(|(address, boot)| {
-        Service::of("sql-1", "sql")
-            .from(address)
-            .tells(0, boot)
-            .start(&net.fleet)
+        Service::of("sql-1", "sql").from(address).tells(0, boot).start(&net.fleet)
     });
     daemon.until_targets(2, "up", WITHIN);
     daemon.until("both services are up", WITHIN, |scrape| {
@@ -200,30 +168,18 @@ fn undecidable_heartbeats_open_a_ticket_and_kill_no_host() {
     list(
         files.path(),
         "a",
-        &[
-            ("dual", "198.19.0.1"),
-            ("nat", "198.19.0.3"),
-            ("same", "198.19.0.5"),
-        ],
+        &[("dual", "198.19.0.1"), ("nat", "198.19.0.3"), ("same", "198.19.0.5")],
     );
     list(
         files.path(),
         "b",
-        &[
-            ("dual", "198.19.0.2"),
-            ("nat", "198.19.0.4"),
-            ("same", "198.19.0.5"),
-        ],
+        &[("dual", "198.19.0.2"), ("nat", "198.19.0.4"), ("same", "198.19.0.5")],
     );
-    let groups = ["a", "b"]
-        .map(|name| group(name, "services: [sql], probe: icmp"))
-        .concat();
+    let groups = ["a", "b"].map(|name| group(name, "services: [sql], probe: icmp")).concat();
     // `quiet` is like `dual`, but is not pinged.
     list(files.path(), "c", &[("quiet", "198.19.0.6")]);
     list(files.path(), "d", &[("quiet", "198.19.0.7")]);
-    let unpinged = ["c", "d"]
-        .map(|name| group(name, "services: [sql], pings: off"))
-        .concat();
+    let unpinged = ["c", "d"].map(|name| group(name, "services: [sql], pings: off")).concat();
     let pager = Pager::start(&[&net.monitor]);
     let daemon = Daemon::run_in(
         files,
@@ -249,14 +205,11 @@ fn service_at_two_addresses_is_dead_while_it_is_down_and_recovers_at_either() {
     let (net, files) = (Net::new(), folder());
     list(files.path(), "a", &[("dual", "198.19.0.1")]);
     list(files.path(), "b", &[("dual", "198.19.0.2")]);
-    let groups = ["a", "b"]
-        .map(|name| group(name, "services: [sql], pings: off"))
-        .concat();
+    let groups = ["a", "b"].map(|name| group(name, "services: [sql], pings: off")).concat();
     let daemon = Daemon::run_in(files, &net.monitor, &format!("{DEFAULTS}groups:\n{groups}"));
-    for (source, heard, other) in [
-        ("198.19.0.1", "a/dual", "b/dual"),
-        ("198.19.0.2", "b/dual", "a/dual"),
-    ] {
+    for (source, heard, other) in
+        [("198.19.0.1", "a/dual", "b/dual"), ("198.19.0.2", "b/dual", "a/dual")]
+    {
         daemon.until_targets(2, "dead", WITHIN);
         let _sender = Service::of("dual", "sql").from(source).start(&net.fleet);
         until_state(&daemon, heard, "up");
@@ -273,32 +226,19 @@ fn page_of_a_dead_service_stays_open_while_a_namesake_makes_it_unknown() {
         list(files.path(), "paris", &[("till", paris)]);
         list(files.path(), "rome", &[("till", rome)]);
         let settings = format!("services: [pos], incident_after: 0s, {settings}");
-        let groups = ["paris", "rome"]
-            .map(|name| group(name, &settings))
-            .concat();
+        let groups = ["paris", "rome"].map(|name| group(name, &settings)).concat();
         let config = format!("{DEFAULTS}incidents: {{resolve_after: 1s}}\ngroups:\n{groups}");
         let daemon = Daemon::run_in(files, &net.monitor, &config);
-        let affected = || {
-            daemon
-                .scrape()
-                .sum("heartprobe_incident_affected", &[("severity", "critical")])
-        };
+        let affected =
+            || daemon.scrape().sum("heartprobe_incident_affected", &[("severity", "critical")]);
         assert!(eventually(WITHIN, || affected() == 2), "{}", daemon.log());
 
-        let beat = |source, boot| {
-            Service::of("till", "pos")
-                .from(source)
-                .tells(0, boot)
-                .start(&net.fleet)
-        };
+        let beat =
+            |source, boot| Service::of("till", "pos").from(source).tells(0, boot).start(&net.fleet);
         let _paris = beat(paris, 1);
         assert!(eventually(WITHIN, || affected() == 1), "{}", daemon.log());
         // The search for namesakes runs every ten seconds.
-        assert!(
-            !eventually(Duration::from_secs(15), || affected() == 0),
-            "{}",
-            daemon.log()
-        );
+        assert!(!eventually(Duration::from_secs(15), || affected() == 0), "{}", daemon.log());
         let _rome = beat(rome, 2);
         assert!(eventually(WITHIN, || affected() == 0), "{}", daemon.log());
     }
@@ -317,35 +257,20 @@ fn page_of_a_second_address_resolves_only_by_its_boot_and_hides_no_second_outage
             host.now(signed_lie(move |pong| pong.boot = boot));
             host
         });
-        let groups = ["a", "b"]
-            .map(|name| group(name, "services: [sql], incident_after: 0s"))
-            .concat();
+        let groups =
+            ["a", "b"].map(|name| group(name, "services: [sql], incident_after: 0s")).concat();
         let config =
             format!("{PAGER}{DEFAULTS}incidents: {{resolve_after: 1s}}\ngroups:\n{groups}");
         let pager = Pager::start(&[&net.monitor]);
         let daemon = Daemon::run_in(files, &net.monitor, &config);
-        let affected = || {
-            daemon
-                .scrape()
-                .sum("heartprobe_incident_affected", &[("severity", "critical")])
-        };
+        let affected =
+            || daemon.scrape().sum("heartprobe_incident_affected", &[("severity", "critical")]);
         assert!(eventually(WITHIN, || affected() == 2), "{}", daemon.log());
         pager.until(&["start critical"]);
 
-        let sender = Service::of("dual", "sql")
-            .from(first)
-            .tells(0, 1)
-            .start(&net.fleet);
-        assert!(
-            eventually(WITHIN, || affected() == left),
-            "{}",
-            daemon.log()
-        );
-        assert!(
-            !eventually(Duration::from_secs(10), || affected() != left),
-            "{}",
-            daemon.log()
-        );
+        let sender = Service::of("dual", "sql").from(first).tells(0, 1).start(&net.fleet);
+        assert!(eventually(WITHIN, || affected() == left), "{}", daemon.log());
+        assert!(!eventually(Duration::from_secs(10), || affected() != left), "{}", daemon.log());
         if boot == 0 {
             pager.until(&["unwatched=namesakes"]);
             let starts = || pager.with("start critical").len();
@@ -364,9 +289,7 @@ fn command_for_a_second_address_runs_for_each_outage_without_signed_pings() {
         list(files.path(), "front", &[("sql-1", "198.19.0.1")]);
         list(files.path(), "back", &[("sql-1", "198.19.0.2")]);
         let settings = format!("services: [agent], {settings}");
-        let groups = ["front", "back"]
-            .map(|name| group(name, &settings))
-            .concat();
+        let groups = ["front", "back"].map(|name| group(name, &settings)).concat();
         let log = files.path().join("commands");
         let note = format!("[sh, -c, 'echo $HEARTPROBE_ACTION >> {}']", log.display());
         let config = format!(
@@ -375,9 +298,7 @@ actions: [{{name: note, trigger: incidents, groups: [back], severities: [critica
            command: {{start: {note}, end: {note}}}}}]
 groups:\n{groups}"
         );
-        let agent = Service::of("sql-1", "agent")
-            .from("198.19.0.1")
-            .start(&net.fleet);
+        let agent = Service::of("sql-1", "agent").from("198.19.0.1").start(&net.fleet);
         let mut daemon = Daemon::run_in(files, &net.monitor, &config);
         daemon.until("the second entry is unknown", WITHIN, |scrape| {
             scrape.sum("heartprobe_services", &[("state", "unknown")]) == 1
@@ -397,12 +318,7 @@ groups:\n{groups}"
             }
             expected += action;
             let ran = || fs::read_to_string(&log).unwrap_or_default();
-            assert!(
-                eventually(WITHIN, || ran() == expected),
-                "{}{}",
-                ran(),
-                daemon.log()
-            );
+            assert!(eventually(WITHIN, || ran() == expected), "{}{}", ran(), daemon.log());
         }
     }
 }

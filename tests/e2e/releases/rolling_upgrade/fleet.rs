@@ -61,10 +61,7 @@ impl<'net> Fleet<'net> {
     }
 
     pub fn start_pager(&self, port: u16) -> Pager {
-        Pager::start_at(
-            &[0, 1, 2].map(|number| self.cluster.namespace(number)),
-            port,
-        )
+        Pager::start_at(&[0, 1, 2].map(|number| self.cluster.namespace(number)), port)
     }
 
     fn file(&self, name: &str) -> PathBuf {

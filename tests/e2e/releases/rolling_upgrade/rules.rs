@@ -37,24 +37,16 @@ fn assert_pages(rules: &Path) {
         Daemon::web()
     );
     let prometheus = Prometheus::start_with_config(&net.monitor, &config);
-    daemon.until_targets(
-        u64::from(racks.targets()) + hidden.len() as u64,
-        "up",
-        WITHIN,
-    );
+    daemon.until_targets(u64::from(racks.targets()) + hidden.len() as u64, "up", WITHIN);
     let until_pages = |count: usize| {
         // A pending alert would be a further page.
         let queries = [", alertstate='firing'", ""]
             .map(|state| format!("ALERTS{{severity='critical'{state}}}"));
         let have_come = eventually(WITHIN, || {
             thread::sleep(Duration::from_millis(500));
-            queries
-                .iter()
-                .all(|query| prometheus.query(query).len() == count)
+            queries.iter().all(|query| prometheus.query(query).len() == count)
         });
-        for alert in prometheus
-            .ask("count by (alertname, alertstate, severity) (ALERTS)")
-            .unwrap()
+        for alert in prometheus.ask("count by (alertname, alertstate, severity) (ALERTS)").unwrap()
         {
             println!("{name}: {}", alert["metric"]);
         }

@@ -31,10 +31,5 @@ fn outage_has_the_reason_of_its_failed_check() {
     );
     let daemon = Daemon::run(&net.monitor, &config);
     let checks = "SELECT DISTINCT cluster, failed_checks FROM heartprobe.outages ORDER BY 1";
-    until_rows(
-        &database,
-        checks,
-        "fra|app: false exited with 1 old|",
-        &daemon,
-    );
+    until_rows(&database, checks, "fra|app: false exited with 1 old|", &daemon);
 }

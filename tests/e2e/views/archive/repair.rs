@@ -60,10 +60,7 @@ fn assert_migrated_and_repaired(dump: &str) {
         write!(long, "{:016x}", (2 * number + 1).wrapping_pow(41)).unwrap();
     }
     let fleet = Racks::start(&net, 6, 4);
-    let _hanging = net
-        .fleet
-        .enter(|| TcpListener::bind("198.19.250.2:5432"))
-        .unwrap();
+    let _hanging = net.fleet.enter(|| TcpListener::bind("198.19.250.2:5432")).unwrap();
     let url = format!(
         "198.19.250.2,{ADDRESS}/heartprobe?port=5432&channel_binding=require&connect_timeout=1"
     );
@@ -186,10 +183,8 @@ fn clusters_keep_their_rows_whatever_their_names() {
     let first = Daemon::run_in(files, sites.namespace(0), &config);
     until_rows(&database, OUTAGES, "fra|r00|5|5", &first);
     let other = sites.namespace(1);
-    let second = Daemon::run(
-        other,
-        &format!("groups: [{{name: web, targets: [198.19.9.9]}}]\n{section}"),
-    );
+    let second =
+        Daemon::run(other, &format!("groups: [{{name: web, targets: [198.19.9.9]}}]\n{section}"));
     until_printed(other, "status", "another cluster has the name fra");
 
     let first = first.restart_unready(Signal::KILL, || {
@@ -231,10 +226,7 @@ fn until_all_count(expected: u64, database: &Postgres<'_>, monitors: &[Daemon<'_
     };
     let agree = || {
         thread::sleep(Duration::from_secs(1));
-        counts()
-            .iter()
-            .all(|count| *count == expected.to_string())
-            .then_some(())
+        counts().iter().all(|count| *count == expected.to_string()).then_some(())
     };
     assert!(
         poll(2 * WITHIN, agree).is_some(),
@@ -260,10 +252,7 @@ fn archive_converges_on_the_history_of_a_sharded_cluster() {
     let section = database.section("fra", "silent_after: 6s");
     let start = |number: usize| {
         let files = folder_with_key('1');
-        let rest = format!(
-            "  observers: 1\n{}{FAST}{section}",
-            fleet.configure(files.path())
-        );
+        let rest = format!("  observers: 1\n{}{FAST}{section}", fleet.configure(files.path()));
         let config = configure(number, &cluster.addresses(), &rest);
         Daemon::run_in(files, cluster.namespace(number), &config)
     };
@@ -276,11 +265,7 @@ fn archive_converges_on_the_history_of_a_sharded_cluster() {
         }
     };
     let leader = |monitor: &Daemon<'_>| -> usize {
-        let number = || {
-            json(monitor, "cluster")["leader"].as_str()?[4..]
-                .parse()
-                .ok()
-        };
+        let number = || json(monitor, "cluster")["leader"].as_str()?[4..].parse().ok();
         poll(WITHIN, number).unwrap()
     };
     until_settled(&monitors, 1);
@@ -292,12 +277,7 @@ fn archive_converges_on_the_history_of_a_sharded_cluster() {
     printed(here, "maintenance add rack=r00 --for 1h --reason cables");
     here.ip(&format!("route add unreachable {ADDRESS}"));
     fleet.kill(&rack(0));
-    until_rows(
-        &database,
-        OUTAGES,
-        "fra|r00|5|5 fra|r05|1|1",
-        &monitors[number],
-    );
+    until_rows(&database, OUTAGES, "fra|r00|5|5 fra|r05|1|1", &monitors[number]);
     here.ip(&format!("route del unreachable {ADDRESS}"));
     monitors[number].until_logged_times("the archive works again", 1, WITHIN);
     printed(here, "maintenance end rack=r00");
@@ -307,10 +287,7 @@ fn archive_converges_on_the_history_of_a_sharded_cluster() {
     for monitor in &monitors {
         monitor.signal(Signal::STOP);
     }
-    monitors = monitors
-        .into_iter()
-        .map(|one| one.restart_unready(Signal::KILL, || {}))
-        .collect();
+    monitors = monitors.into_iter().map(|one| one.restart_unready(Signal::KILL, || {})).collect();
     until_settled(&monitors, 6);
     until_copied(&monitors[2]);
     until_all_count(6, &database, &monitors);

@@ -19,24 +19,16 @@ type Link = fn(u32) -> Option<f64>;
 pub const LINKS: [(&str, Link); 13] = [
     ("lan", |_| Some(0.3)),
     ("metro", |_| Some(5.5)),
-    ("rerouted", |round| {
-        Some(if round < 25 { 21.0 } else { 46.0 })
-    }),
-    ("two-paths", |round| {
-        Some(137.0 + 10.0 * f64::from(round % 2))
-    }),
+    ("rerouted", |round| Some(if round < 25 { 21.0 } else { 46.0 })),
+    ("two-paths", |round| Some(137.0 + 10.0 * f64::from(round % 2))),
     ("calm", |round| Some(133.8 + 0.8 * f64::from(round % 2))),
     ("satellite", |round| Some(586.0 + 28.0 * uniform(round))),
     ("congested", |round| Some(100.0 + 80.0 * uniform(round))),
-    ("heavy-tail", |round| {
-        Some(19.0 + 1.5 / uniform(round).max(0.005))
-    }),
+    ("heavy-tail", |round| Some(19.0 + 1.5 / uniform(round).max(0.005))),
     ("bursts", |round| (round % 20 < 18).then_some(30.0)),
     ("lossy", |round| (round % 5 < 4).then_some(12.0)),
     ("outages", |round| (round % 60 < 47).then_some(105.0)),
-    ("overdue", |round| {
-        Some(if round % 60 / 15 == 1 { 1_500.0 } else { 30.0 })
-    }),
+    ("overdue", |round| Some(if round % 60 / 15 == 1 { 1_500.0 } else { 30.0 })),
     ("dead", |_| None),
 ];
 
@@ -66,14 +58,11 @@ impl Host {
 
 pub fn all_hosts() -> impl Iterator<Item = Host> {
     GROUPS.into_iter().flat_map(|(group, network)| {
-        LINKS
-            .into_iter()
-            .zip(1..)
-            .map(move |((site, _), last)| Host {
-                address: Ipv4Addr::new(198, 18, network, last),
-                group,
-                site,
-            })
+        LINKS.into_iter().zip(1..).map(move |((site, _), last)| Host {
+            address: Ipv4Addr::new(198, 18, network, last),
+            group,
+            site,
+        })
     })
 }
 
@@ -88,9 +77,7 @@ pub fn hosts_of(scope: &str) -> impl Iterator<Item = Host> {
 /// Returns the scopes of all groups and sites.
 pub fn scopes() -> Vec<String> {
     let groups = GROUPS.iter().map(|(group, _)| format!("group={group}"));
-    groups
-        .chain(LINKS.map(|(site, _)| format!("site={site}")))
-        .collect()
+    groups.chain(LINKS.map(|(site, _)| format!("site={site}"))).collect()
 }
 
 pub fn config(xdp: &str) -> String {

@@ -69,9 +69,7 @@ fn mesh_shows_the_true_delay_between_sites() {
     fs::write(&agent_file, agent_config).unwrap();
     let _agent = Process::start(
         &net.monitor,
-        heartprobe()
-            .args(["agent", "--config.file"])
-            .arg(&agent_file),
+        heartprobe().args(["agent", "--config.file"]).arg(&agent_file),
     );
     let daemon = Daemon::run_in(files, &net.monitor, &config());
     let prometheus = Prometheus::start(&net.monitor, "");
@@ -82,12 +80,8 @@ fn mesh_shows_the_true_delay_between_sites() {
         let title = panel["title"].as_str().unwrap();
         let queries = list(&panel["targets"]).map(|target| grafana::expression(target, "5s"));
         for query in queries.filter(|query| query.contains("_rtt_")) {
-            let complete = || {
-                prometheus
-                    .ask(&query)
-                    .ok()
-                    .filter(|cells| cells.len() == DELAYS.len())
-            };
+            let complete =
+                || prometheus.ask(&query).ok().filter(|cells| cells.len() == DELAYS.len());
             let cells = poll(WITHIN, complete)
                 .unwrap_or_else(|| panic!("{title} lacks sites\n{}", daemon.log()));
             let mut log = line.log();
@@ -97,13 +91,7 @@ fn mesh_shows_the_true_delay_between_sites() {
                 assert_eq!(cell["metric"]["from"], "agent");
                 let site = cell["metric"]["to"].as_str().unwrap();
                 let shown = cell["value"][1].as_str().unwrap().parse().ok();
-                comparison.add(
-                    title,
-                    site,
-                    shown,
-                    median(&log, site.parse().unwrap()),
-                    DELAY,
-                );
+                comparison.add(title, site, shown, median(&log, site.parse().unwrap()), DELAY);
             }
         }
     }

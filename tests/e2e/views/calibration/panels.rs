@@ -19,14 +19,8 @@ use super::{
 const STEP: u32 = 40;
 
 /// The parts of a metric's name that make a query one of delay, jitter or loss.
-const MEASURES: [&str; 6] = [
-    "_rtt_",
-    "_delay_",
-    "_jitter_",
-    "scope_loss",
-    "missed_total",
-    "pongs_total",
-];
+const MEASURES: [&str; 6] =
+    ["_rtt_", "_delay_", "_jitter_", "scope_loss", "missed_total", "pongs_total"];
 
 #[derive(Clone, Copy, PartialEq)]
 enum Figure {
@@ -62,13 +56,7 @@ fn legend<'a>(panel: &'a Value, target: &'a Value) -> &'a str {
     let column = format!("Value #{}", target["refId"].as_str().unwrap());
     let settings =
         list(&panel["fieldConfig"]["overrides"]).find(|one| one["matcher"]["options"] == column);
-    settings
-        .map_or(
-            &target["legendFormat"],
-            |one| &one["properties"][0]["value"],
-        )
-        .as_str()
-        .unwrap()
+    settings.map_or(&target["legendFormat"], |one| &one["properties"][0]["value"]).as_str().unwrap()
 }
 
 fn number(value: &Value) -> f64 {
@@ -78,11 +66,7 @@ fn number(value: &Value) -> f64 {
 /// Returns a query of a dashboard whose variables select this scope.
 fn expression(dashboard: &str, target: &Value, scope: &str, step: u32) -> String {
     let host = links::hosts_of(scope).next().unwrap();
-    let filter = if dashboard == "fleet" {
-        scope
-    } else {
-        "group=.*"
-    };
+    let filter = if dashboard == "fleet" { scope } else { "group=.*" };
     grafana::filtered_expression(target, &format!("{step}s"), filter.split_once('=').unwrap())
         .replace("$scope", scope)
         .replace("$group", host.group)
@@ -124,9 +108,7 @@ impl Panels<'_> {
             let file = grafana::file(&format!("dashboards/heartprobe/{dashboard}.json"));
             for panel in list(&file["panels"]) {
                 let is_measure = |target: &&Value| {
-                    MEASURES
-                        .iter()
-                        .any(|part| target["expr"].to_string().contains(part))
+                    MEASURES.iter().any(|part| target["expr"].to_string().contains(part))
                 };
                 for target in list(&panel["targets"]).filter(is_measure) {
                     for scope in &scopes {
@@ -140,10 +122,8 @@ impl Panels<'_> {
 
     /// Returns the values of a query by the host, zone or bucket of their series.
     fn ask(&self, query: &str, time: f64, scope: &str) -> BTreeMap<String, f64> {
-        let results = self
-            .prometheus
-            .ask_at(time, query)
-            .unwrap_or_else(|error| panic!("{query}: {error}"));
+        let results =
+            self.prometheus.ask_at(time, query).unwrap_or_else(|error| panic!("{query}: {error}"));
         let values = results.iter().map(|result| {
             let label = |name: &str| result["metric"][name].as_str();
             let other = label("scope").or(label("le")).unwrap_or(scope);
@@ -175,24 +155,16 @@ impl Panels<'_> {
         } else {
             STEP
         };
-        let (query, now) = (
-            expression(dashboard, target, scope, step),
-            *self.scrapes.last().unwrap(),
-        );
+        let (query, now) =
+            (expression(dashboard, target, scope, step), *self.scrapes.last().unwrap());
         let start = now[0] - f64::from(if panel["type"] == "table" { 300 } else { STEP });
         // Just after the scrape, because versions of Prometheus differ about a window's start.
-        let (before, scrapes) = self.scrapes.split_at(
-            self.scrapes
-                .partition_point(|scrape| scrape[0] < start + 0.01),
-        );
+        let (before, scrapes) =
+            self.scrapes.split_at(self.scrapes.partition_point(|scrape| scrape[0] < start + 0.01));
         let (mut shown, truth) = (self.ask(&query, now[0] + 0.01, scope), self.truth);
         if figure == Figure::Buckets {
             // Histograms of groups have no site to filter by.
-            let scope = if scope.starts_with("site=") {
-                "group=.*"
-            } else {
-                scope
-            };
+            let scope = if scope.starts_with("site=") { "group=.*" } else { scope };
             if shown.is_empty() {
                 comparison.errors.push(format!("{place}, {scope}: empty"));
             }
@@ -228,20 +200,16 @@ impl Panels<'_> {
                 Figure::Quantile(_) if value.is_none() && truth.is_silent(line, [start; 2]) => {
                     continue;
                 }
-                Figure::Quantile(quantile) => (
-                    truth.quantile(line, scrapes, f64::INFINITY, quantile),
-                    DELAY,
-                ),
+                Figure::Quantile(quantile) => {
+                    (truth.quantile(line, scrapes, f64::INFINITY, quantile), DELAY)
+                }
                 Figure::Loss if is_history => (self.minute.loss(truth, line), LOSS),
                 Figure::Loss => (truth.loss(line, [scrapes[0], now], Misses::All), LOSS),
                 Figure::Late => (truth.late(line, [scrapes[0], now]), LOSS),
                 _ if value.is_none() && truth.is_silent(line, now) => continue,
                 Figure::OneWay(way) => {
                     let at = [now[0] - 1.0, now[1]];
-                    (
-                        self.one_way[way].quantile(line, &[at], f64::INFINITY, 0.5),
-                        DELAY,
-                    )
+                    (self.one_way[way].quantile(line, &[at], f64::INFINITY, 0.5), DELAY)
                 }
                 _ => (truth.jitter(line, [now[0] - 1.0, now[1]]), JITTER),
             };

@@ -40,11 +40,7 @@ fn until_shown(prometheus: &Prometheus<'_>, query: &str, truth: f64, max_error: 
         [loss] => (loss.parse::<f64>().unwrap() - truth).abs() <= max_error,
         _ => false,
     };
-    assert!(
-        eventually(WITHIN, is_true),
-        "{query}: shows {:?}, truth {truth}",
-        shown()
-    );
+    assert!(eventually(WITHIN, is_true), "{query}: shows {:?}, truth {truth}", shown());
 }
 
 /// Drops every `nth` ping on one path of four.
@@ -53,11 +49,7 @@ fn lose_on_one_path(nth: u32) -> Behaviour {
     Box::new(move |ping| {
         let is_on_path = ping.from.port() % 4 == 2;
         count += u32::from(is_on_path);
-        if is_on_path && count.is_multiple_of(nth) {
-            Vec::new()
-        } else {
-            answer(ping)
-        }
+        if is_on_path && count.is_multiple_of(nth) { Vec::new() } else { answer(ping) }
     })
 }
 
@@ -83,9 +75,7 @@ fn broken_path_shows_its_true_loss() {
 
     // With a full window, a false figure cannot pass the truth by chance.
     let earlier = format!("heartprobe_target_scheduled_pings_total offset {LOSS_WINDOW}");
-    assert!(eventually(WITHIN, || !prometheus
-        .query(&earlier)
-        .is_empty()));
+    assert!(eventually(WITHIN, || !prometheus.query(&earlier).is_empty()));
     for host in WITH_DEAD_PATH {
         let loss = query("target", "Loss and late pongs", LOSS_WINDOW).replace("$target", host);
         until_shown(&prometheus, &loss, 0.25, LOSS.absolute);
@@ -104,17 +94,12 @@ fn mesh_shows_the_true_loss_between_sites() {
     )]);
     let files = folder();
     write_key(files.path());
-    let config = format!(
-        "defaults: {{interval: 1s}}\nmesh: {{interval: 200ms}}\n{}",
-        Sites::config()
-    );
+    let config =
+        format!("defaults: {{interval: 1s}}\nmesh: {{interval: 200ms}}\n{}", Sites::config());
     let daemon = Daemon::run_in(files, &net.monitor, &config);
     // By then the windows are full, so a false figure cannot pass the truth on its way up.
     daemon.until("the path is lossy", WITHIN, |scrape| {
-        scrape
-            .all("heartprobe_mesh_path_loss_ratio", &[])
-            .next()
-            .is_some()
+        scrape.all("heartprobe_mesh_path_loss_ratio", &[]).next().is_some()
     });
     let prometheus = Prometheus::start(&net.monitor, "");
     for title in ["Loss between sites", "Loss", "Paths in trouble"] {

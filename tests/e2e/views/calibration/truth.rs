@@ -80,9 +80,8 @@ fn edges([earliest, latest]: Bounds, lag: f64) -> impl Iterator<Item = f64> {
 }
 
 fn loss<'a>(pings: impl Iterator<Item = &'a Ping>) -> Option<Bounds> {
-    let (lost, all) = pings.fold((0, 0), |(lost, all), ping| {
-        (lost + u32::from(ping.rtt.is_none()), all + 1)
-    });
+    let (lost, all) =
+        pings.fold((0, 0), |(lost, all), ping| (lost + u32::from(ping.rtt.is_none()), all + 1));
     (all > 0).then(|| [f64::from(lost) / f64::from(all); 2])
 }
 
@@ -118,22 +117,15 @@ impl HostLog {
 /// Returns the round-trip time of the newest reply at a reading.
 fn newest(replies: &[(f64, Bounds)], [earliest, latest]: Bounds, max_age: f64) -> Option<Bounds> {
     let before = replies.iter().rfind(|(time, _)| *time < earliest - 0.2);
-    let since = before
-        .map_or(0.0, |(time, _)| *time)
-        .max(earliest - max_age);
-    let possible = replies
-        .iter()
-        .filter(|(time, _)| (since..latest).contains(time));
+    let since = before.map_or(0.0, |(time, _)| *time).max(earliest - max_age);
+    let possible = replies.iter().filter(|(time, _)| (since..latest).contains(time));
     union(possible.map(|(_, rtt)| *rtt))
 }
 
 fn ranks_beside(rtts: &[Bounds], quantile: f64) -> Option<Bounds> {
     let last = rtts.len().checked_sub(1)?;
     let rank = quantile * last as f64;
-    let ranks = [
-        (rank as usize).saturating_sub(1),
-        (rank.ceil() as usize + 1).min(last),
-    ];
+    let ranks = [(rank as usize).saturating_sub(1), (rank.ceil() as usize + 1).min(last)];
     Some([0, 1].map(|side| {
         let mut times: Vec<_> = rtts.iter().map(|rtt| rtt[side]).collect();
         times.sort_by(f64::total_cmp);
@@ -147,9 +139,7 @@ fn host_logs(log: &[LoggedPing], counts: impl Fn(&LoggedPing) -> bool) -> HostLo
         let pings: Vec<_> = pings.filter(|ping| counts(ping)).collect();
         (address, HostLog::new(&pings))
     };
-    links::all_hosts()
-        .map(|host| of_host(host.address))
-        .collect()
+    links::all_hosts().map(|host| of_host(host.address)).collect()
 }
 
 fn in_scope<'a>(logs: &'a HostLogs, scope: &str) -> Vec<&'a HostLog> {
@@ -182,11 +172,8 @@ impl Truth {
         let split = |ping: &LoggedPing| {
             let forward = ping.forward_delay?;
             let whole = ping.rtt.filter(|rtt| rtt.as_secs_f64() <= TIMEOUT)?;
-            let there = LoggedPing {
-                rtt: Some(forward),
-                delivered_within: Duration::ZERO,
-                ..*ping
-            };
+            let there =
+                LoggedPing { rtt: Some(forward), delivered_within: Duration::ZERO, ..*ping };
             let back = LoggedPing {
                 send_delay: Duration::ZERO,
                 rtt: Some(whole.saturating_sub(forward)),
@@ -229,9 +216,7 @@ impl Truth {
     ) -> Option<Bounds> {
         let hosts = self.hosts(scope).into_iter();
         let rtts = hosts.flat_map(|host| {
-            readings
-                .iter()
-                .filter_map(move |&at| newest(&host.replies, at, max_age))
+            readings.iter().filter_map(move |&at| newest(&host.replies, at, max_age))
         });
         ranks_beside(&rtts.collect::<Vec<_>>(), quantile)
     }
@@ -247,9 +232,7 @@ impl Truth {
         let rtts = self.hosts(scope).into_iter().flat_map(|host| {
             let judged = |ping: &Ping| Some((ping.time + TIMEOUT, ping.rtt?));
             let replies: Vec<_> = host.scheduled.iter().filter_map(judged).collect();
-            readings
-                .iter()
-                .filter_map(move |&at| newest(&replies, at, max_age))
+            readings.iter().filter_map(move |&at| newest(&replies, at, max_age))
         });
         ranks_beside(&rtts.collect::<Vec<_>>(), quantile)
     }
@@ -280,17 +263,12 @@ impl Truth {
     pub fn jitter(&self, host: &str, at: Bounds) -> Option<Bounds> {
         let host = self.hosts(host)[0];
         union(edges(at, JUDGED_WITHIN).filter_map(|end| {
-            let rtts: Vec<_> = host
-                .before(end, Misses::All)
-                .take(90)
-                .filter_map(|ping| ping.rtt)
-                .collect();
-            let sums = rtts
-                .array_windows()
-                .fold([0.0; 2], |[low, high], [one, next]| {
-                    let gap = (one[0] - next[1]).max(next[0] - one[1]).max(0.0);
-                    [low + gap, high + (one[1] - next[0]).max(next[1] - one[0])]
-                });
+            let rtts: Vec<_> =
+                host.before(end, Misses::All).take(90).filter_map(|ping| ping.rtt).collect();
+            let sums = rtts.array_windows().fold([0.0; 2], |[low, high], [one, next]| {
+                let gap = (one[0] - next[1]).max(next[0] - one[1]).max(0.0);
+                [low + gap, high + (one[1] - next[0]).max(next[1] - one[0])]
+            });
             (rtts.len() > 1).then(|| sums.map(|sum| sum / (rtts.len() - 1) as f64))
         }))
     }
@@ -298,18 +276,13 @@ impl Truth {
     /// Returns whether a host has just missed a ping, so that it may have no current figures.
     pub fn is_silent(&self, host: &str, [earliest, latest]: Bounds) -> bool {
         let pings = self.hosts(host)[0].before(latest, Misses::All);
-        pings
-            .take_while(|ping| ping.time > earliest - 5.0)
-            .any(|ping| ping.rtt.is_none())
+        pings.take_while(|ping| ping.time > earliest - 5.0).any(|ping| ping.rtt.is_none())
     }
 
     /// Returns the times of a host's pings during outages.
     pub fn outage_times(&self, host: &str) -> Vec<f64> {
         let pings = self.hosts(host)[0].scheduled.iter();
-        pings
-            .filter(|ping| ping.is_in_outage)
-            .map(|ping| ping.time)
-            .collect()
+        pings.filter(|ping| ping.is_in_outage).map(|ping| ping.time).collect()
     }
 
     /// Returns for how long a host was in outages during a period. A pause may hide its own length,
@@ -318,10 +291,8 @@ impl Truth {
         let pauses = self.pauses.iter();
         let pauses = pauses.filter(|[from, to]| *from < end && start < to + DEAD_AFTER as f64);
         let hidden: f64 = pauses.map(|[from, to]| to - from + DEAD_AFTER as f64).sum();
-        let pairs = self.hosts(host)[0]
-            .scheduled
-            .array_windows()
-            .filter(|[ping, _]| ping.is_in_outage);
+        let pairs =
+            self.hosts(host)[0].scheduled.array_windows().filter(|[ping, _]| ping.is_in_outage);
         let seconds: f64 = pairs
             .map(|[ping, next]| next.time.clamp(start, end) - ping.time.clamp(start, end))
             .sum();
@@ -332,24 +303,16 @@ impl Truth {
     /// retries count only for the upper bound: a measurement need not have them.
     pub fn replies(&self, scope: &str, [first, last]: [Bounds; 2], [min, max]: Bounds) -> Bounds {
         let (hosts, margin) = (self.hosts(scope), super::DELAY.absolute);
-        let sure = hosts
-            .iter()
-            .flat_map(|host| &host.scheduled)
-            .filter(|ping| {
-                (first[1]..last[0] - JUDGED_WITHIN).contains(&ping.time)
-                    && ping
-                        .rtt
-                        .is_some_and(|[low, high]| low > min && high + margin <= max)
-            });
+        let sure = hosts.iter().flat_map(|host| &host.scheduled).filter(|ping| {
+            (first[1]..last[0] - JUDGED_WITHIN).contains(&ping.time)
+                && ping.rtt.is_some_and(|[low, high]| low > min && high + margin <= max)
+        });
         let possible =
-            hosts
-                .iter()
-                .flat_map(|host| &host.replies)
-                .filter(|&&(time, [low, high])| {
-                    (first[0] - JUDGED_WITHIN..last[1]).contains(&time)
-                        && high + margin > min
-                        && low <= max
-                });
+            hosts.iter().flat_map(|host| &host.replies).filter(|&&(time, [low, high])| {
+                (first[0] - JUDGED_WITHIN..last[1]).contains(&time)
+                    && high + margin > min
+                    && low <= max
+            });
         [sure.count() as f64, possible.count() as f64]
     }
 

@@ -19,10 +19,7 @@ const MODULES: [&str; 2] = ["drivers/net/veth", "net/sched"];
 const STEPS: [(&str, &str); 7] = [
     ("check-kernel", "heartprobe check-kernel"),
     ("the program of the package", "/dynamic check-kernel"),
-    (
-        "the program of the agent's package",
-        "/dynamic-agent --version",
-    ),
+    ("the program of the agent's package", "/dynamic-agent --version"),
     ("engine: kernel", "sh /arm64.sh kernel native xdp-native"),
     ("engine: af-xdp", "sh /arm64.sh af-xdp generic tc"),
     ("engine: socket", "sh /arm64.sh socket generic tc"),

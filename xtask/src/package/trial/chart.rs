@@ -37,23 +37,12 @@ pub fn run(root: &Path, release: &Release, helm: &Path) -> Result<()> {
     let helm = |action: &[&str], values: &[&str]| {
         printed(Command::new(helm).args(action).arg(chart).args(values))
     };
-    for (values, advice) in [
-        (&VALUES[1..], "set image"),
-        (&VALUES[..1], "list your hosts"),
-    ] {
-        let refusal = helm(&["template"], values)
-            .err()
-            .map(|error| error.to_string());
-        ensure!(
-            refusal.as_ref().is_some_and(|text| text.contains(advice)),
-            "{refusal:?}"
-        );
+    for (values, advice) in [(&VALUES[1..], "set image"), (&VALUES[..1], "list your hosts")] {
+        let refusal = helm(&["template"], values).err().map(|error| error.to_string());
+        ensure!(refusal.as_ref().is_some_and(|text| text.contains(advice)), "{refusal:?}");
     }
     for (version, has_quota) in [("v1.33.1-gke.100", true), ("v1.33.1", false)] {
-        let rendered = helm(
-            &["template", "--kube-version", version, "heartprobe"],
-            &VALUES,
-        )?;
+        let rendered = helm(&["template", "--kube-version", version, "heartprobe"], &VALUES)?;
         ensure!(
             rendered.contains("kind: ResourceQuota") == has_quota,
             "the quota is wrong for {version}"
@@ -61,10 +50,9 @@ pub fn run(root: &Path, release: &Release, helm: &Path) -> Result<()> {
     }
     let rules = fs::read_to_string(root.join("deploy/prometheus/heartprobe.rules.yml"))?;
     let rules: Value = serde_saphyr::from_str(&rules)?;
-    for (values, on_nodes) in [
-        (VALUES.to_vec(), Product::Full),
-        ([&VALUES[..], &[OTHERS]].concat(), Product::Agent),
-    ] {
+    for (values, on_nodes) in
+        [(VALUES.to_vec(), Product::Full), ([&VALUES[..], &[OTHERS]].concat(), Product::Agent)]
+    {
         helm(&["lint", "--strict"], &values)?;
         let rendered = helm(&["template", "heartprobe"], &values)?;
         let objects = rendered.split("\n---\n").map(serde_saphyr::from_str);
@@ -90,8 +78,7 @@ pub fn run(root: &Path, release: &Release, helm: &Path) -> Result<()> {
         let agent = objects.get("DaemonSet", "heartprobe-agent")?;
         let agent = objects.start(agent, release, on_nodes, &folder.join("agent"))?;
         let mut ping = agent.in_network(&release.native(Product::Full)?.standalone)?;
-        ping.args(["ping", "--key"])
-            .arg(folder.join("agent/key/key"));
+        ping.args(["ping", "--key"]).arg(folder.join("agent/key/key"));
         until_it_prints(ping.arg("127.0.0.1"), "127.0.0.1")?;
         let leaked = folder.join("agent/key/cluster-key").exists();
         ensure!(!leaked, "the agent has the cluster's key");
@@ -120,15 +107,9 @@ impl Objects {
         let pod = &set["spec"]["template"]["spec"];
         let container = &pod["containers"][0];
         let image = text(&container["image"]);
-        ensure!(
-            image == format!("localhost/{}", product.name()),
-            "{} runs {image}",
-            set["kind"]
-        );
+        ensure!(image == format!("localhost/{}", product.name()), "{} runs {image}", set["kind"]);
         let mut bundle = Bundle::unpack(release, product, folder)?;
-        let arguments = container["args"]
-            .to_string()
-            .replace("$(POD)", "heartprobe-0");
+        let arguments = container["args"].to_string().replace("$(POD)", "heartprobe-0");
         bundle.arguments(&serde_json::from_str(&arguments)?);
         if set["spec"]["volumeClaimTemplates"].is_array() {
             // What `fsGroup` does to a volume.
@@ -150,11 +131,7 @@ impl Objects {
             let mount =
                 list(&container["volumeMounts"]).find(|mount| mount["name"] == volume["name"]);
             let mount = mount.with_context(|| format!("nothing mounts {volume}"))?;
-            let mode = if volume["hostPath"].is_null() {
-                "ro"
-            } else {
-                "rw"
-            };
+            let mode = if volume["hostPath"].is_null() { "ro" } else { "rw" };
             bundle.mount(&files, text(&mount["mountPath"]), mode);
         }
         bundle.start()

@@ -36,9 +36,7 @@ pub fn run(root: &Path, release: &Release, compose: &Path) -> Result<()> {
     // The other file takes over the volume. The container's network stands in for the machine's.
     let monitor = &host["services"]["monitor"];
     let mut bundle = unpack(release, &folder.join("host"), monitor)?;
-    let user = monitor["user"]
-        .as_str()
-        .and_then(|ids| ids.split(':').next());
+    let user = monitor["user"].as_str().and_then(|ids| ids.split(':').next());
     bundle.privileges(&user.context("no user")?.parse()?, &monitor["cap_add"]);
     bundle.mount(&volume, "/var/lib/heartprobe", "rw");
     let saved = volume.join("verdicts.json.gz");
@@ -96,11 +94,7 @@ fn read_model(root: &Path, folder: &Path, compose: &Path, file: &str) -> Result<
     }
     let promtool = setup::program(root, "promtool").context("there is no promtool")?;
     let mut check = Command::new(promtool);
-    let checked = printed(
-        check
-            .args(["check", "config"])
-            .arg(folder.join("prometheus.yml")),
-    )?;
+    let checked = printed(check.args(["check", "config"]).arg(folder.join("prometheus.yml")))?;
     ensure!(checked.contains("1 rule files found"), "{checked}");
     Ok(model)
 }
@@ -111,10 +105,7 @@ fn check_host_model(host: &Value, bridge: &Value) -> Result<()> {
         ("/monitor/network_mode", "host"),
         ("/monitor/command/2", "127.0.0.1:9862"),
         ("/prometheus/network_mode", "host"),
-        (
-            "/prometheus/command/2",
-            "--web.listen-address=127.0.0.1:9090",
-        ),
+        ("/prometheus/command/2", "--web.listen-address=127.0.0.1:9090"),
         ("/grafana/network_mode", "host"),
         ("/grafana/environment/GF_SERVER_HTTP_ADDR", "127.0.0.1"),
         ("/postgres/ports/0/host_ip", "127.0.0.1"),
@@ -136,23 +127,16 @@ fn check_host_model(host: &Value, bridge: &Value) -> Result<()> {
 /// Checks that Grafana provisions the webhook if it gets a URL, and only then.
 fn check_webhook(read_model: &mut Command) -> Result<()> {
     const VARIABLE: &str = "HEARTPROBE_WEBHOOK_URL";
-    for (url, expected) in [
-        ("", &[""][..]),
-        (
-            "http://192.0.2.1:9080/",
-            &["/heartprobe.json", "/webhook.yml"],
-        ),
-    ] {
+    for (url, expected) in
+        [("", &[""][..]), ("http://192.0.2.1:9080/", &["/heartprobe.json", "/webhook.yml"])]
+    {
         let model: Value = serde_json::from_str(&printed(read_model.env(VARIABLE, url))?)?;
         let grafana = &model["services"]["grafana"];
         let mounted: Vec<_> = binds(grafana)
             .filter(|(source, _)| source.exists())
             .filter_map(|(_, target)| target.strip_prefix("/etc/grafana/provisioning/alerting"))
             .collect();
-        ensure!(
-            mounted == expected && grafana["environment"][VARIABLE] == url,
-            "{grafana:#}"
-        );
+        ensure!(mounted == expected && grafana["environment"][VARIABLE] == url, "{grafana:#}");
     }
     Ok(())
 }
@@ -189,12 +173,7 @@ fn check_titles(root: &Path, folder: &Path) -> Result<()> {
 /// Returns the files and folders that a service mounts, and where.
 fn binds(service: &Value) -> impl Iterator<Item = (&Path, &str)> {
     let volumes = service["volumes"].as_array().into_iter().flatten();
-    volumes
-        .filter(|volume| volume["type"] == "bind")
-        .filter_map(|volume| {
-            Some((
-                Path::new(volume["source"].as_str()?),
-                volume["target"].as_str()?,
-            ))
-        })
+    volumes.filter(|volume| volume["type"] == "bind").filter_map(|volume| {
+        Some((Path::new(volume["source"].as_str()?), volume["target"].as_str()?))
+    })
 }

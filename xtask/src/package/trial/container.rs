@@ -141,9 +141,7 @@ impl Container {
     /// Returns the command that runs a program of this machine in the container's network.
     pub fn in_network(&self, program: &Path) -> Result<Command> {
         let mut command = Command::new("nsenter");
-        command
-            .args(["--net", "--target", &self.pid()?])
-            .arg(program);
+        command.args(["--net", "--target", &self.pid()?]).arg(program);
         Ok(command)
     }
 

@@ -65,27 +65,14 @@ impl ControlPlane {
         fs::write(folder.join("tokens"), "test,admin,1,system:masters\n")?;
         let namespace = format!("heartprobe-kubernetes-{}", process::id());
         printed(Command::new("ip").args(["netns", "add", &namespace]))?;
-        let mut plane = Self {
-            programs,
-            namespace,
-            folder: folder.to_owned(),
-            servers: Vec::new(),
-        };
+        let mut plane =
+            Self { programs, namespace, folder: folder.to_owned(), servers: Vec::new() };
         printed(&mut plane.command("ip".as_ref(), "link set lo up"))?;
         printed(&mut plane.command("openssl".as_ref(), "genrsa -out accounts.key 2048"))?;
-        plane.serve(
-            "etcd",
-            plane.command(&plane.programs.etcd, "--unsafe-no-fsync"),
-        )?;
-        plane.serve(
-            "api-server",
-            plane.command(&plane.programs.api_server, API_SERVER),
-        )?;
+        plane.serve("etcd", plane.command(&plane.programs.etcd, "--unsafe-no-fsync"))?;
+        plane.serve("api-server", plane.command(&plane.programs.api_server, API_SERVER))?;
         until_it_prints(&mut plane.kubectl("get --raw /readyz"), "ok")?;
-        plane.serve(
-            "controllers",
-            plane.command(&plane.programs.controllers, CONTROLLERS),
-        )?;
+        plane.serve("controllers", plane.command(&plane.programs.controllers, CONTROLLERS))?;
         until_it_prints(&mut plane.kubectl("get serviceaccount default"), "default")?;
         Ok(plane)
     }
@@ -115,8 +102,7 @@ impl ControlPlane {
     fn serve(&mut self, name: &str, mut command: Command) -> Result<()> {
         let log = File::create(self.folder.join(format!("{name}.log")))?;
         let server = command.stdout(log.try_clone()?).stderr(log).spawn();
-        self.servers
-            .push(server.with_context(|| format!("start {name}"))?);
+        self.servers.push(server.with_context(|| format!("start {name}"))?);
         Ok(())
     }
 }

@@ -38,17 +38,9 @@ const DELETE_MACHINES: &str = "for state in target/package/trial/guides/*/*/stat
 /// Plays all events with the programs beside `daemon`, and prints their restarts and pages.
 pub fn run(root: &Path, daemon: &Path) -> Result<()> {
     // A run that was killed has left its machines running.
-    let _ = printed(
-        Command::new("sh")
-            .current_dir(root)
-            .args(["-c", DELETE_MACHINES]),
-    );
+    let _ = printed(Command::new("sh").current_dir(root).args(["-c", DELETE_MACHINES]));
     let folder = workplace(root, "guides")?;
-    let sources = Sources {
-        root,
-        daemon,
-        debian: &machine::debian(root)?,
-    };
+    let sources = Sources { root, daemon, debian: &machine::debian(root)? };
     // Machines that all boot at once would starve the checks of those that already run.
     let booting = Mutex::new(());
     let perform = |number: usize, play: &Play| {
@@ -69,9 +61,7 @@ pub fn run(root: &Path, daemon: &Path) -> Result<()> {
         let plays = plays.map(|(number, play)| scope.spawn(move || perform(number, play)));
         let running: Vec<_> = plays.collect();
         let ended = running.into_iter().map(thread::ScopedJoinHandle::join);
-        ended
-            .map(|result| result.unwrap_or_else(|panic| resume_unwind(panic)))
-            .collect()
+        ended.map(|result| result.unwrap_or_else(|panic| resume_unwind(panic))).collect()
     });
     let errors = results.into_iter().filter_map(Result::err);
     let errors: Vec<_> = errors.map(|error| format!("{error:#}")).collect();
@@ -105,8 +95,7 @@ impl Fleet {
             Fault::Script(script) => drop(self.host.run(script)?),
             Fault::UntilPaged { cause, repair } => {
                 self.host.run(cause)?;
-                self.monitor
-                    .run(&format!("until_pages {}", before[1] + 1))?;
+                self.monitor.run(&format!("until_pages {}", before[1] + 1))?;
                 self.host.run(repair)?;
             }
             Fault::Reboot => {

@@ -19,10 +19,7 @@ pub fn run(root: &Path, release: &Release) -> Result<()> {
     for programs in &release.programs {
         let archive = release.file(&programs.product.image_archive())?.display();
         let wanted = programs.architecture.name();
-        let config = config(
-            &format!("oci-archive:{archive}"),
-            &["--override-arch", wanted],
-        )?;
+        let config = config(&format!("oci-archive:{archive}"), &["--override-arch", wanted])?;
         ensure!(config["architecture"] == wanted, "no image for {wanted}");
     }
     run_monitor(root, release)?;
@@ -49,10 +46,7 @@ fn run_agent(root: &Path, release: &Release) -> Result<()> {
 fn ensure_unprivileged(container: &Container) -> Result<()> {
     let status = container.status()?;
     let is_user = status.contains(&format!("Uid:\t{USER}\t{USER}"));
-    ensure!(
-        is_user && status.contains("CapEff:\t0000000000000000"),
-        "{status}"
-    );
+    ensure!(is_user && status.contains("CapEff:\t0000000000000000"), "{status}");
     Ok(())
 }
 
@@ -61,10 +55,7 @@ fn run_monitor(root: &Path, release: &Release) -> Result<()> {
     let product = Product::Full;
     let archive = release.file(&product.image_archive())?.display();
     // Read as the older store of Docker does.
-    let config = config(
-        &format!("docker-archive:{archive}:{}", product.image()),
-        &[],
-    )?;
+    let config = config(&format!("docker-archive:{archive}:{}", product.image()), &[])?;
     let check = config["config"]["Healthcheck"]["Test"].as_array();
     let check = check.context("the image has no health check")?.iter();
     let check: Vec<_> = check.skip(1).filter_map(Value::as_str).collect();
@@ -99,10 +90,9 @@ pub fn compare_containerfile(root: &Path, release: &Release) -> Result<()> {
     let [arguments, _sources, _, agent, _, full] = stages[..] else {
         anyhow::bail!("the Containerfile should have the sources, and two stages for each image");
     };
-    for (product, build, last) in [
-        (Product::Agent, "build-agent", agent),
-        (Product::Full, "build", full),
-    ] {
+    for (product, build, last) in
+        [(Product::Agent, "build-agent", agent), (Product::Full, "build", full)]
+    {
         // Compiling needs Rust's image from a registry, so a folder with the results stands in for that stage.
         let text = format!("{arguments}\nFROM scratch AS {build}\nCOPY stage/ /\nFROM {last}");
         compare(root, release, product, &text)?;
@@ -116,13 +106,8 @@ fn compare(root: &Path, release: &Release, product: Product, text: &str) -> Resu
     image::lay_out(root, release.native(product)?, &folder.join("stage/image"))?;
     fs::create_dir(folder.join("stage/empty"))?;
     fs::write(folder.join("Containerfile"), text)?;
-    let tool = |name, line: &str| {
-        printed(
-            Command::new(name)
-                .current_dir(&folder)
-                .args(line.split(' ')),
-        )
-    };
+    let tool =
+        |name, line: &str| printed(Command::new(name).current_dir(&folder).args(line.split(' ')));
     let buildah = |line| {
         let storage = "--storage-driver vfs --root storage --runroot run";
         tool("buildah", &format!("{storage} {line}"))
@@ -138,16 +123,10 @@ fn compare(root: &Path, release: &Release, product: Product, text: &str) -> Resu
     let built = config(&built, &[])?;
     for (key, value) in ours["config"].as_object().context("no settings")? {
         let built = &built["config"][key];
-        ensure!(
-            built == value,
-            "the Containerfile's {key} is {built}, and the image's {value}"
-        );
+        ensure!(built == value, "the Containerfile's {key} is {built}, and the image's {value}");
     }
     Bundle::unpack(release, product, &folder.join("ours"))?;
-    tool(
-        "diff",
-        "--recursive --no-dereference built/rootfs ours/bundle/rootfs",
-    )?;
+    tool("diff", "--recursive --no-dereference built/rootfs ours/bundle/rootfs")?;
     for place in ["built", "ours/bundle"] {
         let line = "-mindepth 1 ( -uid +0 -o -perm /002 ) -type d -printf %P:%U:%m\\n";
         let found = tool("find", &format!("{place}/rootfs {line}"))?;
@@ -165,8 +144,6 @@ fn compare(root: &Path, release: &Release, product: Product, text: &str) -> Resu
 /// Returns the configuration of an image, as it is stored.
 fn config(image: &str, options: &[&str]) -> Result<Value> {
     let mut skopeo = Command::new("skopeo");
-    skopeo
-        .args(options)
-        .args(["inspect", "--config", "--raw", image]);
+    skopeo.args(options).args(["inspect", "--config", "--raw", image]);
     Ok(serde_json::from_str(&printed(&mut skopeo)?)?)
 }

@@ -32,22 +32,13 @@ pub fn run(root: &Path) -> Result<()> {
     }
     for name in crates {
         // Optimising them would take minutes, and prove no more.
-        install.arg(format!(
-            "--config=profile.release.package.{name}.opt-level=0"
-        ));
+        install.arg(format!("--config=profile.release.package.{name}.opt-level=0"));
     }
     process::run(&mut install)?;
     fs::remove_dir_all(folder.join("target"))?;
     process::run(
         Command::new("unshare")
-            .args([
-                "--mount",
-                "--net",
-                "--pid",
-                "--fork",
-                "--kill-child",
-                "--mount-proc",
-            ])
+            .args(["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"])
             .args(["sh", "-c", include_str!("install.sh"), "install.sh"])
             .args([root, &folder.join("bin")])
             .args(crate::toolchain::cargo_home()),

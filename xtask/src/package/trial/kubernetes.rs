@@ -39,21 +39,14 @@ pub fn run(root: &Path, programs: Programs) -> Result<()> {
     let helm = |words| printed(plane.helm(words).arg(root.join("deploy/helm/heartprobe")));
     let enforce = |level| {
         let label = format!("pod-security.kubernetes.io/enforce={level}");
-        printed(
-            plane
-                .kubectl("label --overwrite namespace default")
-                .arg(label),
-        )
+        printed(plane.kubectl("label --overwrite namespace default").arg(label))
     };
 
     // What the manual says about Pod Security.
     enforce("restricted")?;
     helm("install --values=values.yaml heartprobe")?;
     until_it_prints(&mut plane.kubectl("get pods"), "heartprobe-2")?;
-    until_it_prints(
-        &mut plane.kubectl("describe daemonset"),
-        "violates PodSecurity",
-    )?;
+    until_it_prints(&mut plane.kubectl("describe daemonset"), "violates PodSecurity")?;
     enforce("privileged")?;
     nodes.until_agents_have("key", &NODES)?;
 
@@ -67,10 +60,7 @@ pub fn run(root: &Path, programs: Programs) -> Result<()> {
     helm(
         "upgrade --reuse-values --set=monitor.hostNetwork=true,monitor.replicas=5,agent.hostAccess=true,agent.maxUnavailable=2 heartprobe",
     )?;
-    until_it_prints(
-        &mut plane.kubectl("get pod heartprobe-4 --output=yaml"),
-        "hostNetwork: true",
-    )?;
+    until_it_prints(&mut plane.kubectl("get pod heartprobe-4 --output=yaml"), "hostNetwork: true")?;
     printed(&mut plane.helm("rollback heartprobe 1"))?;
     printed(&mut plane.helm("uninstall heartprobe"))?;
     let manifest = root.join("deploy/kubernetes/agent.yaml");
@@ -98,9 +88,8 @@ impl Nodes<'_> {
             let pods: Value = serde_json::from_str(&printed(&mut list)?)?;
             let mut updated = 0;
             for pod in pods["items"].as_array().into_iter().flatten() {
-                let has_key = pod["spec"]["volumes"]
-                    .to_string()
-                    .contains(&format!(r#""key":"{key}""#));
+                let has_key =
+                    pod["spec"]["volumes"].to_string().contains(&format!(r#""key":"{key}""#));
                 updated += usize::from(self.advance(pod, live)? && has_key);
             }
             if updated == live.len() {
@@ -117,11 +106,7 @@ impl Nodes<'_> {
     /// Takes a pod one step further, and returns whether it is ready. On a dead node a pod is not
     /// ready, and never finishes terminating.
     fn advance(&self, pod: &Value, live: &[&str]) -> Result<bool> {
-        let text = |pointer| {
-            pod.pointer(pointer)
-                .and_then(Value::as_str)
-                .context(pointer)
-        };
+        let text = |pointer| pod.pointer(pointer).and_then(Value::as_str).context(pointer);
         let (name, node) = (text("/metadata/name")?, text(NODE_OF_POD)?);
         let is_live = live.contains(&node);
         let ready = if is_live { "True" } else { "False" };

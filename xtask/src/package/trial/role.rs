@@ -68,8 +68,7 @@ fn boot(root: &Path, release: &Release, script: &str) -> Result<()> {
     let spec = specification(&folder, &CAPABILITIES)?;
     fs::write(folder.join("config.json"), spec.to_string())?;
     let mut boot = Command::new("unshare");
-    boot.current_dir(&folder)
-        .args(["--mount", "sh", "-c", BOOT, "boot"]);
+    boot.current_dir(&folder).args(["--mount", "sh", "-c", BOOT, "boot"]);
     boot.arg(systemd::disk(root)?).arg(script);
     process::run_within(&mut boot, Duration::from_mins(11))
 }

@@ -23,12 +23,8 @@ const KERNEL: &str = "6.1";
 const PACKAGES: &str = "ansible-core,dbus,iproute2,polkitd,python3-apt,systemd-sysv";
 
 /// The modules that the disk, and the network between monitor and host, need.
-const MODULES: [&str; 4] = [
-    "drivers/block/virtio_blk",
-    "drivers/net/veth",
-    "drivers/virtio",
-    "net/sched",
-];
+const MODULES: [&str; 4] =
+    ["drivers/block/virtio_blk", "drivers/net/veth", "drivers/virtio", "net/sched"];
 
 /// The functions of `steps.sh`, in this order.
 const STEPS: [(&str, &str); 13] = [
@@ -56,13 +52,7 @@ const LIMIT: Duration = Duration::from_mins(10);
 
 /// Returns why it cannot run here.
 pub fn missing(root: &Path) -> Option<String> {
-    let programs = [
-        "busybox",
-        crate::setup::EMULATOR,
-        "lintian",
-        "mmdebstrap",
-        "mke2fs",
-    ];
+    let programs = ["busybox", crate::setup::EMULATOR, "lintian", "mmdebstrap", "mke2fs"];
     setup::missing(root, &programs)
 }
 
@@ -85,9 +75,7 @@ pub fn run(root: &Path, release: &Release) -> Result<()> {
     let disk = disk(root)?;
     let kernel = DebianKernel::get(root, KERNEL, Flavour::Cloud)?;
     let mut machine = Machine::bare(&kernel, &MODULES, include_bytes!("init.sh"))?;
-    machine
-        .initramfs
-        .file(Path::new("/steps.sh"), include_bytes!("steps.sh"));
+    machine.initramfs.file(Path::new("/steps.sh"), include_bytes!("steps.sh"));
     let native = release.native(Product::Full)?;
     let tree = Tree::new(root, Product::Full, &native.dynamic, &native.dynamic)?;
     tree.add_bills(root)?;
@@ -95,26 +83,16 @@ pub fn run(root: &Path, release: &Release) -> Result<()> {
     let package = |product: Product| release.file(&product.debian_package(native.architecture, 1));
     for file in [package(Product::Full)?, package(Product::Agent)?, &upgrade] {
         let name = file.file_name().unwrap_or_default();
-        machine
-            .initramfs
-            .copy(&Path::new("/packages").join(name), file)?;
+        machine.initramfs.copy(&Path::new("/packages").join(name), file)?;
     }
     // It is no part of the release.
     fs::remove_file(upgrade)?;
     for (title, function) in STEPS {
         machine.step(title, function);
     }
-    let drive = format!(
-        "file={},format=raw,if=virtio,snapshot=on,cache=unsafe",
-        disk.display()
-    );
-    let printed = machine.run(
-        root,
-        &emulator::find(root)?,
-        &[],
-        &["-drive".into(), drive],
-        LIMIT,
-    )?;
+    let drive = format!("file={},format=raw,if=virtio,snapshot=on,cache=unsafe", disk.display());
+    let printed =
+        machine.run(root, &emulator::find(root)?, &[], &["-drive".into(), drive], LIMIT)?;
     println!("{}", printed[STEPS.len() - 2]);
     Ok(())
 }

@@ -65,29 +65,14 @@ async fn clients_may_need_a_certificate() {
     let verified = "client_auth_type: RequireAndVerifyClientCert, client_ca_file: identity.pem";
     for (config, serves_stranger, serves_known) in [
         (format!("{{{tls}}}"), true, true),
-        (
-            format!("{{{tls}, min_version: TLS13, curve_preferences: [X25519]}}"),
-            true,
-            true,
-        ),
+        (format!("{{{tls}, min_version: TLS13, curve_preferences: [X25519]}}"), true, true),
         (format!("{{{tls}, {verified}}}"), false, true),
-        (
-            format!("{{{tls}, {verified}, client_allowed_sans: [127.0.0.1]}}"),
-            false,
-            true,
-        ),
-        (
-            format!("{{{tls}, {verified}, client_allowed_sans: [prometheus]}}"),
-            false,
-            false,
-        ),
+        (format!("{{{tls}, {verified}, client_allowed_sans: [127.0.0.1]}}"), false, true),
+        (format!("{{{tls}, {verified}, client_allowed_sans: [prometheus]}}"), false, false),
     ] {
         let address = serve(&format!("tls_server_config: {config}")).await;
         let url = format!("https://{address}/");
-        let served = [
-            ask(&stranger, url.clone()).await.is_ok(),
-            ask(&known, url).await.is_ok(),
-        ];
+        let served = [ask(&stranger, url.clone()).await.is_ok(), ask(&known, url).await.is_ok()];
         assert_eq!(served, [serves_stranger, serves_known], "{config}");
         let plain = ask(&stranger, format!("http://{address}/")).await;
         assert!(plain.is_err(), "{config}");
@@ -164,11 +149,7 @@ fn changes_of_the_files_are_followed() {
     let file = folder.path().join("web.yml");
     let mut config = FollowedConfig::new(file.clone(), true);
     assert!(config.read().unwrap().allows_changes);
-    fs::write(
-        &file,
-        "http_server_config: {headers: {X-Frame-Options: deny}}",
-    )
-    .unwrap();
+    fs::write(&file, "http_server_config: {headers: {X-Frame-Options: deny}}").unwrap();
     let access = config.read_changes().unwrap();
     assert_eq!((access.headers.len(), access.allows_changes), (1, true));
     fs::write(&file, "operators: [ann]").unwrap();
@@ -187,10 +168,7 @@ fn errors_say_what_this_server_supports() {
         format!("tls_server_config: {{cert_file: identity.pem, key_file: identity.pem, {more}}}")
     };
     for (config, said) in [
-        (
-            "tls_server_config: {cert_file: a}".to_owned(),
-            "cert_file and key_file are required",
-        ),
+        ("tls_server_config: {cert_file: a}".to_owned(), "cert_file and key_file are required"),
         (
             "tls_server_config: {cert_file: a, key_file: identity.pem}".to_owned(),
             "cannot read certificates from",
@@ -200,34 +178,16 @@ fn errors_say_what_this_server_supports() {
             "key_file: there is no such file",
         ),
         (tls("min_version: TLS10"), "expected one of TLS12, TLS13"),
-        (
-            tls("min_version: TLS13, max_version: TLS12"),
-            "max_version: is lower than",
-        ),
-        (
-            tls("client_auth_type: RequireAnyClientCert"),
-            "this server verifies every certificate",
-        ),
-        (
-            tls("client_auth_type: RequireAndVerifyClientCert"),
-            "client_ca_file is required",
-        ),
+        (tls("min_version: TLS13, max_version: TLS12"), "max_version: is lower than"),
+        (tls("client_auth_type: RequireAnyClientCert"), "this server verifies every certificate"),
+        (tls("client_auth_type: RequireAndVerifyClientCert"), "client_ca_file is required"),
         (tls("client_ca_file: identity.pem"), "has no effect"),
         (tls("client_allowed_sans: [a]"), "requires client_ca_file"),
         (tls("client_allowed_sans: ['a b']"), "expected a DNS name"),
-        (
-            tls("cipher_suites: [TLS_RSA_WITH_RC4_128_SHA]"),
-            "cipher_suites[0]: unknown value",
-        ),
-        (
-            "basic_auth_users: {ann: sesame}".to_owned(),
-            "create one with: htpasswd",
-        ),
+        (tls("cipher_suites: [TLS_RSA_WITH_RC4_128_SHA]"), "cipher_suites[0]: unknown value"),
+        ("basic_auth_users: {ann: sesame}".to_owned(), "create one with: htpasswd"),
         ("operators: [ann]".to_owned(), "is not in basic_auth_users"),
-        (
-            "http_server_config: {headers: {Server: a}}".to_owned(),
-            "unknown key",
-        ),
+        ("http_server_config: {headers: {Server: a}}".to_owned(), "unknown key"),
     ] {
         let errors = read(&config).err().expect(&config).to_string();
         assert!(errors.contains(said), "{config}: {errors}");
@@ -235,8 +195,5 @@ fn errors_say_what_this_server_supports() {
 }
 
 fn with_tls(tls: &TlsOptions) -> anyhow::Result<HttpClient> {
-    HttpClient::new(ClientOptions {
-        tls: tls.clone(),
-        ..ClientOptions::default()
-    })
+    HttpClient::new(ClientOptions { tls: tls.clone(), ..ClientOptions::default() })
 }

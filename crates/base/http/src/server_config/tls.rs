@@ -80,10 +80,7 @@ pub(super) fn read(field: &Field<'_>, files: &mut Vec<PathBuf>) -> Option<TlsAcc
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     let prefers_own_order = non_empty(&keys.prefer_server_cipher_suites).switch();
     config.ignore_client_order = prefers_own_order.unwrap_or(true);
-    Some(TlsAccess {
-        acceptor: Arc::new(config).into(),
-        clients,
-    })
+    Some(TlsAccess { acceptor: Arc::new(config).into(), clients })
 }
 
 /// Treats an empty value as absent, as Prometheus does.
@@ -161,11 +158,7 @@ fn read_algorithms(keys: &TlsKeys<'_>) -> CryptoProvider {
     if let Some(field) = non_empty(&keys.curve_preferences).given() {
         provider.kx_groups = field.list(|item| {
             let name = item.word(&CURVES)?;
-            provider
-                .kx_groups
-                .iter()
-                .copied()
-                .find(|group| group.name() == name)
+            provider.kx_groups.iter().copied().find(|group| group.name() == name)
         });
     }
     provider

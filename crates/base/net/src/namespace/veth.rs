@@ -87,9 +87,5 @@ async fn bring_up(netlink: &Handle, name: &str, address: Ipv4Addr) -> Result<(),
         let link = LinkUnspec::new_with_index(index).up();
         netlink.link().set(link.build()).execute().await?;
     }
-    netlink
-        .address()
-        .add(index, address.into(), 30)
-        .execute()
-        .await
+    netlink.address().add(index, address.into(), 30).execute().await
 }

@@ -36,14 +36,9 @@ pub fn carriers(links: &[&Link]) -> Vec<(bool, u32)> {
     }
     let works = |link: &Link| link.works && any_member_works.get(&link.index) != Some(&false);
     let carrier = |&link: &&Link| {
-        let parent = link
-            .vlan
-            .and_then(|vlan| by_index.get(&vlan.parent?).copied());
+        let parent = link.vlan.and_then(|vlan| by_index.get(&vlan.parent?).copied());
         let changes = parent.map_or(0, |parent| parent.carrier_changes);
-        (
-            works(link) && parent.is_none_or(works),
-            link.carrier_changes.wrapping_add(changes),
-        )
+        (works(link) && parent.is_none_or(works), link.carrier_changes.wrapping_add(changes))
     };
     links.iter().map(carrier).collect()
 }
@@ -62,19 +57,11 @@ mod tests {
             master: master.map(InterfaceIndex),
             ..Link::loopback()
         };
-        let mut links = [
-            link(2, Some(4)),
-            link(3, Some(4)),
-            link(4, None),
-            link(5, None),
-        ];
+        let mut links = [link(2, Some(4)), link(3, Some(4)), link(4, None), link(5, None)];
         let parent = Some(InterfaceIndex(4));
         links[3].vlan = Some(Vlan { parent, tag: 7 });
         let working = |links: &[Link; 4]| -> Vec<bool> {
-            carriers(&links.each_ref())
-                .iter()
-                .map(|carrier| carrier.0)
-                .collect()
+            carriers(&links.each_ref()).iter().map(|carrier| carrier.0).collect()
         };
         links[0].works = false;
         assert_eq!(working(&links), [false, true, true, true]);

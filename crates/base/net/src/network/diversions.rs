@@ -133,11 +133,7 @@ impl Diversions {
 }
 
 fn overlap(one: IpNet, other: IpNet) -> Option<IpNet> {
-    if one.contains(&other) {
-        Some(other)
-    } else {
-        other.contains(&one).then_some(one)
-    }
+    if one.contains(&other) { Some(other) } else { other.contains(&one).then_some(one) }
 }
 
 /// A routing rule, as far as it matters for pings.
@@ -252,13 +248,8 @@ mod tests {
 
     #[test]
     fn rule_for_a_source_sends_only_that_source_to_its_table() {
-        let [wan1, wan2, inside, outside] = [
-            [198, 18, 1, 1],
-            [198, 18, 2, 1],
-            [192, 0, 2, 1],
-            [192, 0, 3, 1],
-        ]
-        .map(IpAddr::from);
+        let [wan1, wan2, inside, outside] =
+            [[198, 18, 1, 1], [198, 18, 2, 1], [192, 0, 2, 1], [192, 0, 3, 1]].map(IpAddr::from);
         let mut from = rule(RuleAction::ToTable, 52, &[RuleAttribute::Source(wan2)]);
         from.header.src_len = 32;
         let mut route = on_link("192.0.2.0/24", 2);
@@ -267,10 +258,7 @@ mod tests {
         let diversions = Diversions::read(&rules, &[route], Some(Vec::new()));
         let sources = [None, Some(wan1), Some(wan2)];
         let uses = |to| sources.map(|source| diversions.use_other_table(to, source));
-        assert_eq!(
-            [uses(inside), uses(outside)],
-            [[false, false, true], [false; 3]]
-        );
+        assert_eq!([uses(inside), uses(outside)], [[false, false, true], [false; 3]]);
         let regions = [inside, outside].map(|to| diversions.region(to));
         assert_eq!(regions, ["192.0.2.0/24".parse().ok().map(Region), None]);
     }

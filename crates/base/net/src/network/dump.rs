@@ -32,12 +32,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Opens a netlink socket; without a protocol, one for routing.
 pub(super) fn socket(protocol: Option<Protocol>, flags: SocketFlags) -> io::Result<OwnedFd> {
     let flags = flags | SocketFlags::CLOEXEC;
-    Ok(socket_with(
-        AddressFamily::NETLINK,
-        SocketType::RAW,
-        flags,
-        protocol,
-    )?)
+    Ok(socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, protocol)?)
 }
 
 /// Asks for a dump by a message of this type and payload, and calls `each` with the payload of each answer.

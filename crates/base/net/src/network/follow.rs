@@ -73,22 +73,14 @@ pub async fn follow() -> NetworkFollower {
     let (network, reader) = watch::channel(Arc::new(Network::unknown()));
     netlink.filter.set_network(reader.borrow().clone());
     let (neighbours, hearer) = mpsc::unbounded_channel();
-    let to = NetworkReaders {
-        network,
-        neighbours,
-        filter: netlink.filter.clone(),
-    };
+    let to = NetworkReaders { network, neighbours, filter: netlink.filter.clone() };
     let (tell_read, read) = oneshot::channel();
     if let Err(error) = start(netlink.clone(), to, tell_read) {
         warn_unavailable(&error);
     }
     // This returns at once if the thread could not be started.
     let _ = read.await;
-    NetworkFollower {
-        network: reader,
-        neighbours: hearer,
-        netlink,
-    }
+    NetworkFollower { network: reader, neighbours: hearer, netlink }
 }
 
 /// Starts the thread, which reports when it has read the network for the first time, or has failed.
@@ -206,16 +198,11 @@ impl NetlinkConnection {
         let _ = rustix::net::sockopt::set_socket_recv_buffer_size_force(&*socket, RECEIVE_BUFFER);
         tokio::spawn(connection);
         let changes = changes.map(|(message, _)| message.payload).boxed();
-        let other_changes = stream::select(ipsec::changes(), notifications(None, NEXTHOP_GROUP))
-            .fuse()
-            .boxed();
+        let other_changes =
+            stream::select(ipsec::changes(), notifications(None, NEXTHOP_GROUP)).fuse().boxed();
         let change = read_all(&handle).await?;
         netlink.connect(handle.clone());
-        let connection = Self {
-            handle,
-            changes,
-            other_changes,
-        };
+        let connection = Self { handle, changes, other_changes };
         Ok((connection, change))
     }
 
@@ -302,13 +289,8 @@ async fn read_all(handle: &Handle) -> anyhow::Result<(Network, Vec<Neighbour>)> 
 }
 
 async fn read(handle: &Handle) -> anyhow::Result<Network> {
-    let links: Vec<LinkMessage> = handle
-        .link()
-        .get()
-        .execute()
-        .try_collect()
-        .await
-        .context("reading links")?;
+    let links: Vec<LinkMessage> =
+        handle.link().get().execute().try_collect().await.context("reading links")?;
     let v4 = RouteMessageBuilder::<std::net::Ipv4Addr>::new().build();
     let v6 = RouteMessageBuilder::<std::net::Ipv6Addr>::new().build();
     let routes: Vec<RouteMessage> = stream::iter([v4, v6])
@@ -326,9 +308,7 @@ async fn read(handle: &Handle) -> anyhow::Result<Network> {
         .map(|link| InterfaceIndex(link.header.index));
     let without_arp = without_arp.collect();
     let links: Vec<_> = links.into_iter().map(Link::read).collect();
-    let with_gro = links
-        .iter()
-        .filter(|link| link.is_veth && has_gro(&link.name));
+    let with_gro = links.iter().filter(|link| link.is_veth && has_gro(&link.name));
     Ok(Network {
         without_arp,
         veths_with_gro: with_gro.map(|link| link.index).collect(),
@@ -346,12 +326,7 @@ async fn read_rules(handle: &Handle) -> Vec<RuleMessage> {
 }
 
 async fn read_neighbours(handle: &Handle) -> anyhow::Result<Vec<Neighbour>> {
-    let messages: Vec<NeighbourMessage> = handle
-        .neighbours()
-        .get()
-        .execute()
-        .try_collect()
-        .await
-        .context("reading neighbours")?;
+    let messages: Vec<NeighbourMessage> =
+        handle.neighbours().get().execute().try_collect().await.context("reading neighbours")?;
     Ok(messages.iter().filter_map(Neighbour::read).collect())
 }

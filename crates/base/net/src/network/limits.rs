@@ -35,10 +35,7 @@ impl Conntrack {
             let text = fs::read_to_string(format!("/proc/sys/net/netfilter/nf_conntrack_{name}"));
             text.ok()?.trim().parse().ok().filter(|&number| number > 0)
         };
-        Some(Self {
-            count: read("count")?,
-            max: read("max")?,
-        })
+        Some(Self { count: read("count")?, max: read("max")? })
     }
 
     /// Works like [`Self::read`] in a process that has sent nothing yet. It first sends a datagram to itself, which creates an entry

@@ -13,10 +13,7 @@ pub const LOOPBACK: InterfaceIndex = InterfaceIndex(1);
 
 /// An interface of this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "independent facts that the kernel reports"
-)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts that the kernel reports")]
 pub struct Link {
     /// Its index.
     pub index: InterfaceIndex,
@@ -84,11 +81,7 @@ impl Link {
 
     /// Returns a link that represents all interfaces if nothing is known about them.
     pub(super) fn unknown() -> Self {
-        Self {
-            index: InterfaceIndex::default(),
-            name: "any".into(),
-            ..Self::loopback()
-        }
+        Self { index: InterfaceIndex::default(), name: "any".into(), ..Self::loopback() }
     }
 
     /// Returns the lowest CPU number from which the driver cannot send XDP frames; `None` if all CPUs can.
@@ -169,10 +162,7 @@ fn vlan(infos: &[LinkInfo]) -> Option<Vlan> {
         LinkInfo::Data(InfoData::Vlan(data)) => Some(data),
         _ => None,
     })?;
-    let mut vlan = Vlan {
-        parent: Some(InterfaceIndex::default()),
-        tag: 0,
-    };
+    let mut vlan = Vlan { parent: Some(InterfaceIndex::default()), tag: 0 };
     for attribute in data {
         match attribute {
             InfoVlan::Id(tag) => vlan.tag = *tag,

@@ -85,8 +85,7 @@ impl FrameLosses {
         let (since, before) = self.polled.insert(link.index, (at, counts))?;
         let frames = counts.lost_since(before);
         if frames > 0 {
-            self.counters
-                .insert(link.index, counts.counter_since(before));
+            self.counters.insert(link.index, counts.counter_since(before));
         }
         (frames > 0).then(|| FrameLoss {
             interface: link.index,
@@ -171,14 +170,10 @@ fn read(link: &Link, facts: VethFacts) -> FrameCounts {
         text.map_or(0, |text| text.trim().parse().unwrap_or(0))
     };
     // Use procfs for a veth: sysfs may show another network namespace than the one that the veth is in.
-    let devices = link
-        .is_veth
-        .then(|| fs::read_to_string("/proc/self/net/dev"));
+    let devices = link.is_veth.then(|| fs::read_to_string("/proc/self/net/dev"));
     let veth = devices.and_then(|devices| received_and_dropped(&devices.ok()?, &link.name));
     let (received, dropped) = veth.unwrap_or_else(|| (count("rx_packets"), 0));
-    let softnet = link
-        .is_veth
-        .then(|| fs::read_to_string("/proc/self/net/softnet_stat"));
+    let softnet = link.is_veth.then(|| fs::read_to_string("/proc/self/net/softnet_stat"));
     FrameCounts {
         received,
         lost: LOSS_COUNTERS.map(count),
@@ -211,20 +206,13 @@ mod tests {
         lost: [500, 0, 0],
         dropped: 7,
         backlog: 3,
-        veth: VethFacts {
-            has_ring: true,
-            strays: 2,
-        },
+        veth: VethFacts { has_ring: true, strays: 2 },
     };
 
     #[test]
     fn few_lost_frames_do_not_make_an_interface_lossy() {
         let is_lossy = |received, lost| {
-            let now = FrameCounts {
-                received,
-                lost: [lost, 0, 0],
-                ..BEFORE
-            };
+            let now = FrameCounts { received, lost: [lost, 0, 0], ..BEFORE };
             now.is_lossy_since(BEFORE)
         };
         assert!(!is_lossy(1_000, 500));
@@ -236,11 +224,7 @@ mod tests {
     #[test]
     fn drops_of_a_quiet_veth_are_unknown_protocols() {
         let lost = |received| {
-            let now = FrameCounts {
-                received,
-                dropped: 10,
-                ..BEFORE
-            };
+            let now = FrameCounts { received, dropped: 10, ..BEFORE };
             now.lost_since(BEFORE)
         };
         assert_eq!((lost(1_255), lost(1_256)), (0, 3));
@@ -259,18 +243,9 @@ mod tests {
             };
             now.lost_since(BEFORE)
         };
-        assert_eq!(
-            [0, 15, 20, 30].map(|strays| lost(true, strays, 0)),
-            [20, 5, 0, 0]
-        );
-        assert_eq!(
-            [0, 4, 99].map(|backlog| lost(false, 0, backlog)),
-            [0, 4, 20]
-        );
-        assert_eq!(
-            backlog_drops("0000ffff 0000000a 01\n00000001 00000001 02\n"),
-            11
-        );
+        assert_eq!([0, 15, 20, 30].map(|strays| lost(true, strays, 0)), [20, 5, 0, 0]);
+        assert_eq!([0, 4, 99].map(|backlog| lost(false, 0, backlog)), [0, 4, 20]);
+        assert_eq!(backlog_drops("0000ffff 0000000a 01\n00000001 00000001 02\n"), 11);
     }
 
     #[test]

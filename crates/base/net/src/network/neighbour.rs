@@ -78,12 +78,7 @@ impl Neighbour {
 
     /// Returns the entry as it is after the kernel has removed it.
     pub(super) fn gone(self) -> Self {
-        Self {
-            mac: None,
-            at_rest: false,
-            is_static: false,
-            ..self
-        }
+        Self { mac: None, at_rest: false, is_static: false, ..self }
     }
 
     /// Returns the message that makes the kernel check a neighbour now: it sends a request, keeps the Ethernet address meanwhile,

@@ -117,23 +117,15 @@ impl Netlink {
             return Some(Err(Elsewhere));
         }
         // The kernel took another path of the same route for this target, which is just as good.
-        let via = Via {
-            interface: path.interface.0,
-            ..Via::default()
-        };
+        let via = Via { interface: path.interface.0, ..Via::default() };
         let answer = self.ask(target, via).await?;
-        Some(Ok(answer
-            .source
-            .filter(|_| answer.interface == path.interface)))
+        Some(Ok(answer.source.filter(|_| answer.interface == path.interface)))
     }
 
     /// Asks how the kernel sends a datagram with these options to a target.
     async fn ask(&self, target: IpAddr, via: Via) -> Option<NetlinkAnswer> {
         let mut question = RouteMessage::default();
-        (
-            question.header.address_family,
-            question.header.destination_prefix_length,
-        ) = match target {
+        (question.header.address_family, question.header.destination_prefix_length) = match target {
             IpAddr::V4(_) => (AddressFamily::Inet, 32),
             IpAddr::V6(_) => (AddressFamily::Inet6, 128),
         };
@@ -143,28 +135,20 @@ impl Netlink {
         }
         if let Some(source) = via.source {
             question.header.source_prefix_length = question.header.destination_prefix_length;
-            question
-                .attributes
-                .push(RouteAttribute::Source(source.into()));
+            question.attributes.push(RouteAttribute::Source(source.into()));
         }
         // The kernel refuses a traffic class in a query for IPv6.
         question.header.tos = via.traffic_class.filter(|_| target.is_ipv4()).unwrap_or(0);
         let answers = self.handle.load_full()?.route().get(question).execute();
         let mut answers = std::pin::pin!(answers);
-        let answer = timeout(ANSWER_TIMEOUT, answers.try_next())
-            .await
-            .ok()?
-            .ok()??;
+        let answer = timeout(ANSWER_TIMEOUT, answers.try_next()).await.ok()?.ok()??;
         let attributes = &answer.attributes;
         let source = attributes.iter().find_map(|attribute| match attribute {
             RouteAttribute::PrefSource(address) => routes::ip(address),
             _ => None,
         });
         let is_wrapped = |attribute: &RouteAttribute| {
-            matches!(
-                attribute,
-                RouteAttribute::EncapType(_) | RouteAttribute::Encap(_)
-            )
+            matches!(attribute, RouteAttribute::EncapType(_) | RouteAttribute::Encap(_))
         };
         Some(NetlinkAnswer {
             interface: routes::interface(attributes)?,

@@ -51,21 +51,14 @@ impl RouteFilter {
     /// Returns the network, after it was read again if a newly watched address needs that.
     pub async fn network(&self) -> Arc<Network> {
         // A later reading is published like any other change.
-        let _ = timeout(
-            MAX_WAIT,
-            self.0.subscribe().wait_for(|state| !state.is_stale),
-        )
-        .await;
+        let _ = timeout(MAX_WAIT, self.0.subscribe().wait_for(|state| !state.is_stale)).await;
         self.0.borrow().network.clone()
     }
 
     fn update(&self, change: impl FnOnce(&mut AddressSet)) {
         self.0.send_modify(|state| {
             change(&mut state.watched);
-            state.is_stale = state
-                .unread
-                .iter()
-                .any(|&prefix| state.watched.overlaps(prefix));
+            state.is_stale = state.unread.iter().any(|&prefix| state.watched.overlaps(prefix));
         });
     }
 
@@ -88,11 +81,7 @@ impl RouteFilter {
         let Some(RouteKey { prefix, .. }) = RouteKey::read(route) else {
             return false;
         };
-        let affected = if was_during_dump {
-            disturbed_by(prefix)
-        } else {
-            prefix
-        };
+        let affected = if was_during_dump { disturbed_by(prefix) } else { prefix };
         self.0.send_if_modified(|state| {
             // eBPF needs all local addresses. A route that replaces a local one has its own type.
             let is_needed = route.header.kind == RouteType::Local
@@ -200,10 +189,7 @@ mod tests {
     #[test]
     fn ranges_have_exactly_the_watched_addresses() {
         let address = |last| IpAddr::from([255, 255, 255, last]);
-        let (batches, mut set) = (
-            [[3, 1, 2, 9, 255], [2, 5, 8, 254, 255]],
-            AddressSet::default(),
-        );
+        let (batches, mut set) = ([[3, 1, 2, 9, 255], [2, 5, 8, 254, 255]], AddressSet::default());
         for batch in batches {
             set.extend(batch.map(address));
         }

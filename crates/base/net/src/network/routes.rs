@@ -72,16 +72,8 @@ impl Routes {
 
     /// Returns routes by which everything leaves through one interface.
     pub(super) fn all_by(interface: InterfaceIndex) -> Self {
-        let path = RoutePath {
-            interface,
-            gateway: None,
-            weight: 1,
-        };
-        let route = Route {
-            rank: (true, 0),
-            paths: 0..1,
-            weight: 1,
-        };
+        let path = RoutePath { interface, gateway: None, weight: 1 };
+        let route = Route { rank: (true, 0), paths: 0..1, weight: 1 };
         Self {
             v4: [(Ipv4Net::default(), route.clone())].into_iter().collect(),
             v6: [(Ipv6Net::default(), route)].into_iter().collect(),
@@ -120,9 +112,8 @@ impl Routes {
 
     /// Returns all paths of the route to `address`.
     pub(super) fn siblings(&self, address: IpAddr) -> &[RoutePath] {
-        self.route_to(address).map_or(&[], |route| {
-            &self.paths[route.paths.start as usize..route.paths.end as usize]
-        })
+        self.route_to(address)
+            .map_or(&[], |route| &self.paths[route.paths.start as usize..route.paths.end as usize])
     }
 
     fn route_to(&self, address: IpAddr) -> Option<&Route> {
@@ -142,11 +133,7 @@ impl Routes {
         }
         let paths = match message.header.kind {
             // Packets to this machine's own addresses use the loopback interface.
-            RouteType::Local => vec![RoutePath {
-                interface: LOOPBACK,
-                gateway: None,
-                weight: 1,
-            }],
+            RouteType::Local => vec![RoutePath { interface: LOOPBACK, gateway: None, weight: 1 }],
             RouteType::Unicast => match paths(message) {
                 // All paths are dead: the kernel uses the next best route.
                 None => return,
@@ -157,11 +144,7 @@ impl Routes {
         let first = self.paths.len() as u32;
         let weight = paths.iter().map(|path| path.weight).sum();
         self.paths.extend(paths);
-        let route = Route {
-            rank,
-            paths: first..self.paths.len() as u32,
-            weight,
-        };
+        let route = Route { rank, paths: first..self.paths.len() as u32, weight };
         match prefix {
             IpNet::V4(prefix) => keep_better(&mut self.v4, prefix, route),
             IpNet::V6(prefix) => keep_better(&mut self.v6, prefix, route),
@@ -231,23 +214,17 @@ impl RouteKey {
 /// Returns the paths that are not dead; `None` if all are dead. A path without carrier is dead only with
 /// `ignore_routes_with_linkdown`, which the kernel's flag includes.
 fn paths(message: &RouteMessage) -> Option<Vec<RoutePath>> {
-    let several = message
-        .attributes
-        .iter()
-        .find_map(|attribute| match attribute {
-            RouteAttribute::MultiPath(hops) => Some(hops),
-            _ => None,
-        });
+    let several = message.attributes.iter().find_map(|attribute| match attribute {
+        RouteAttribute::MultiPath(hops) => Some(hops),
+        _ => None,
+    });
     if let Some(hops) = several {
         let is_dead = |hop: &RouteNextHop| hop.flags.contains(RouteNextHopFlags::Dead);
-        let alive = hops
-            .iter()
-            .filter(|hop| !is_dead(hop))
-            .map(|hop| RoutePath {
-                interface: InterfaceIndex(hop.interface_index),
-                gateway: gateway(&hop.attributes),
-                weight: u32::from(hop.hops) + 1,
-            });
+        let alive = hops.iter().filter(|hop| !is_dead(hop)).map(|hop| RoutePath {
+            interface: InterfaceIndex(hop.interface_index),
+            gateway: gateway(&hop.attributes),
+            weight: u32::from(hop.hops) + 1,
+        });
         return Some(alive.collect()).filter(|alive: &Vec<_>| !alive.is_empty());
     }
     if message.header.flags.contains(RouteFlags::Dead) {

@@ -38,10 +38,7 @@ pub(super) fn vlan(index: u32, parent: u32, tag: u16, protocol: VlanProtocol) ->
         LinkAttribute::Link(parent),
         LinkAttribute::LinkInfo(vec![
             LinkInfo::Kind(InfoKind::Vlan),
-            LinkInfo::Data(InfoData::Vlan(vec![
-                InfoVlan::Protocol(protocol),
-                InfoVlan::Id(tag),
-            ])),
+            LinkInfo::Data(InfoData::Vlan(vec![InfoVlan::Protocol(protocol), InfoVlan::Id(tag)])),
         ]),
     ];
     link(index, LinkLayerType::Ether, more)
@@ -91,10 +88,7 @@ pub(super) fn route(prefix: &str, attributes: Vec<RouteAttribute>) -> RouteMessa
 
 pub(super) fn via(interface: u32, gateway: &str) -> Vec<RouteAttribute> {
     let gateway: IpAddr = gateway.parse().unwrap();
-    vec![
-        RouteAttribute::Oif(interface),
-        RouteAttribute::Gateway(gateway.into()),
-    ]
+    vec![RouteAttribute::Oif(interface), RouteAttribute::Gateway(gateway.into())]
 }
 
 pub(super) fn on_link(prefix: &str, interface: u32) -> RouteMessage {

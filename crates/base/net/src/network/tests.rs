@@ -24,17 +24,9 @@ fn frames_leave_by_ethernet_or_the_parent_of_a_vlan() {
         ],
         ..Network::default()
     };
-    let exit = Exit {
-        interface: InterfaceIndex(2),
-        tag: 0,
-        mac: MAC,
-        mtu: 1500,
-    };
+    let exit = Exit { interface: InterfaceIndex(2), tag: 0, mac: MAC, mtu: 1500 };
     assert_eq!(network.exit(InterfaceIndex(2)), Some(exit));
-    assert_eq!(
-        network.exit(InterfaceIndex(4)),
-        Some(Exit { tag: 100, ..exit })
-    );
+    assert_eq!(network.exit(InterfaceIndex(4)), Some(Exit { tag: 100, ..exit }));
     let without = [
         (1, "loopback"),
         (3, "a tunnel"),
@@ -47,10 +39,7 @@ fn frames_leave_by_ethernet_or_the_parent_of_a_vlan() {
     for (index, what) in without {
         assert_eq!(network.exit(InterfaceIndex(index)), None, "{what}");
     }
-    assert_eq!(
-        network.served(&[1, 2, 4, 5].map(InterfaceIndex)),
-        [1, 2, 5].map(InterfaceIndex)
-    );
+    assert_eq!(network.served(&[1, 2, 4, 5].map(InterfaceIndex)), [1, 2, 5].map(InterfaceIndex));
 }
 
 #[test]
@@ -144,16 +133,9 @@ async fn this_machine_has_a_loopback_interface() {
     let path = network.routes.path_to(local).unwrap();
     let loopback = network.link(network.routes.path(path).interface);
     assert!(loopback.is_some_and(|link| link.loopback && link.works));
-    assert!(matches!(
-        follower.neighbours.recv().await,
-        Some(NeighbourUpdate::All(_))
-    ));
+    assert!(matches!(follower.neighbours.recv().await, Some(NeighbourUpdate::All(_))));
     let sources = follower.netlink.sources(&network, [(path, local)]).await;
-    assert_eq!(
-        sources.elsewhere,
-        [local],
-        "the kernel makes no frames for it"
-    );
+    assert_eq!(sources.elsewhere, [local], "the kernel makes no frames for it");
 }
 
 #[test]

@@ -64,17 +64,8 @@ impl NameFollower {
         let (rechecks, suspects) = mpsc::unbounded_channel();
         let task = LookupTask::new(found);
         let vanished = task.vanished.subscribe();
-        tokio::spawn(supervisor::task(
-            "names",
-            Duty::Auxiliary,
-            task.run(names, suspects),
-        ));
-        Self {
-            wanted,
-            rechecks,
-            addresses,
-            vanished,
-        }
+        tokio::spawn(supervisor::task("names", Duty::Auxiliary, task.run(names, suspects)));
+        Self { wanted, rechecks, addresses, vanished }
     }
 
     /// Returns the names that keep an address which DNS has withdrawn. The allocation changes only with the content.
@@ -85,9 +76,7 @@ impl NameFollower {
     /// Follows these names from now on, and no others. New names are looked up at once. Each comes
     /// with the time between two uses of its address, which extends a shorter TTL.
     pub fn follow<'a>(&self, names: impl Iterator<Item = (&'a str, Duration)>) {
-        let names = names
-            .map(|(name, interval)| (name.into(), interval))
-            .collect();
+        let names = names.map(|(name, interval)| (name.into(), interval)).collect();
         self.wanted.send_modify(|wanted| wanted.names = names);
     }
 
@@ -211,32 +200,21 @@ impl LookupTask {
         let is_calm = self.lookups.is_empty();
         let wait = |collect| if is_calm { Duration::ZERO } else { collect };
         let paused_until = self.published.map_or(now, |last| last + DELIVERY_INTERVAL);
-        let publish = self
-            .changed
-            .map(|since| paused_until.max(since + wait(COLLECT)));
+        let publish = self.changed.map(|since| paused_until.max(since + wait(COLLECT)));
         if publish.is_some_and(|at| at <= now) {
             self.publish();
             self.published = Some(now);
         }
         let quiet_until = self.logged.map_or(now, |last| last + QUIET);
-        let log = self
-            .failed
-            .map(|since| quiet_until.max(since + wait(COLLECT_FAILURES)));
+        let log = self.failed.map(|since| quiet_until.max(since + wait(COLLECT_FAILURES)));
         if log.is_some_and(|at| at <= now) {
             self.log_failures(now);
         } else if is_calm && self.logged.is_some() && self.names.failures().next().is_none() {
             tracing::info!("all {} names resolved", self.names.iter().len());
             self.logged = None;
         }
-        let due = self
-            .names
-            .next_due()
-            .filter(|_| self.lookups.len() < AT_ONCE);
-        [due, publish, log]
-            .into_iter()
-            .flatten()
-            .filter(|&at| at > now)
-            .min()
+        let due = self.names.next_due().filter(|_| self.lookups.len() < AT_ONCE);
+        [due, publish, log].into_iter().flatten().filter(|&at| at > now).min()
     }
 
     /// Reloads `/etc/resolv.conf` and `/etc/hosts` if they have changed, and then looks up every name again.
@@ -316,17 +294,11 @@ mod tests {
     async fn names_are_followed_until_removed() {
         let mut follower = NameFollower::start();
         follower.follow(
-            ["LocalHost", "no-such-host.invalid"]
-                .into_iter()
-                .map(|name| (name, Duration::ZERO)),
+            ["LocalHost", "no-such-host.invalid"].into_iter().map(|name| (name, Duration::ZERO)),
         );
         follower.changed().await.unwrap();
         let addresses = follower.addresses();
-        assert!(
-            addresses
-                .get("localhost")
-                .is_some_and(|ip| ip.is_loopback())
-        );
+        assert!(addresses.get("localhost").is_some_and(|ip| ip.is_loopback()));
         assert_eq!(addresses.get("no-such-host.invalid"), None);
     }
 }

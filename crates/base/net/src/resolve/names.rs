@@ -107,18 +107,15 @@ impl Names {
     pub fn set<'a>(&mut self, names: impl IntoIterator<Item = (&'a str, Duration)>, now: Instant) {
         let mut intervals: HashMap<Arc<str>, Duration> = HashMap::new();
         for (name, interval) in names {
-            let shortest = intervals
-                .entry(name.to_ascii_lowercase().into())
-                .or_insert(interval);
+            let shortest = intervals.entry(name.to_ascii_lowercase().into()).or_insert(interval);
             *shortest = interval.min(*shortest);
         }
         let mut before = std::mem::take(&mut self.known);
         self.queue.clear();
         for (name, interval) in intervals {
-            let mut known = before.remove(&name).unwrap_or(LookedUpName {
-                due: Some(now),
-                ..LookedUpName::default()
-            });
+            let mut known = before
+                .remove(&name)
+                .unwrap_or(LookedUpName { due: Some(now), ..LookedUpName::default() });
             if interval < std::mem::replace(&mut known.interval, interval) {
                 known.due = known.due.map(|due| due.min(now + interval));
             }
@@ -190,14 +187,14 @@ impl Names {
         let ipv4 = before.filter(IpAddr::is_ipv4);
         let loses_ipv4 = ipv4.is_some() && answer.as_ref().is_ok_and(ResolvedName::may_lack_ipv4);
         let answer = match answer {
-            Ok(ResolvedName {
-                doubt: Some(reason),
-                ..
-            }) if known.is_certain || loses_ipv4 => Err(reason),
-            Ok(ResolvedName {
-                ipv6_failure: Some(reason),
-                ..
-            }) if known.is_certain && ipv4.is_none() => Err(reason),
+            Ok(ResolvedName { doubt: Some(reason), .. }) if known.is_certain || loses_ipv4 => {
+                Err(reason)
+            }
+            Ok(ResolvedName { ipv6_failure: Some(reason), .. })
+                if known.is_certain && ipv4.is_none() =>
+            {
+                Err(reason)
+            }
             answer => answer,
         };
         known.earliest = answer.is_ok().then(|| now + MIN_TTL.max(known.interval));
@@ -208,9 +205,7 @@ impl Names {
                 let yields = !known.is_certain && found.addresses.iter().any(IpAddr::is_ipv4);
                 known.address = choose(if yields { ipv4 } else { before }, &found.addresses);
                 let is_other = |ip: &IpAddr| {
-                    known
-                        .address
-                        .is_some_and(|usual| usual.is_ipv4() != ip.is_ipv4())
+                    known.address.is_some_and(|usual| usual.is_ipv4() != ip.is_ipv4())
                 };
                 let others: Vec<_> = found.addresses.iter().copied().filter(is_other).collect();
                 let current = [before, other_before].into_iter().flatten().find(is_other);
@@ -257,10 +252,7 @@ impl Names {
         });
         let all = self.known.iter();
         let all = all.filter_map(|(name, known)| Some((name.clone(), known.all.clone()?)));
-        Addresses {
-            probed: probed.collect(),
-            all: Arc::new(all.collect()),
-        }
+        Addresses { probed: probed.collect(), all: Arc::new(all.collect()) }
     }
 
     /// Returns the names that keep an address which DNS has withdrawn.

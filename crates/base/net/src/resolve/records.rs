@@ -75,10 +75,7 @@ impl System {
             if !all.is_empty() {
                 let ttl = valid_until.map(|until| until.saturating_duration_since(Instant::now()));
                 let found = usable(all, ttl.unwrap_or_default(), doubt)?;
-                return Ok(ResolvedName {
-                    ipv6_failure,
-                    ..found
-                });
+                return Ok(ResolvedName { ipv6_failure, ..found });
             }
         }
         Err(doubt.unwrap_or(missing))
@@ -91,9 +88,8 @@ impl System {
         }
         let (domains, dots) = &self.search;
         let domains = domains.iter();
-        let mut names: Vec<_> = domains
-            .filter_map(|domain| name.clone().append_domain(domain).ok())
-            .collect();
+        let mut names: Vec<_> =
+            domains.filter_map(|domain| name.clone().append_domain(domain).ok()).collect();
         let is_long = usize::from(name.num_labels()) > *dots;
         let mut itself = name.clone();
         itself.set_fqdn(true);
@@ -143,10 +139,7 @@ async fn hosts(
             _ => return None,
         };
         // The target `.` means that the service is not available (RFC 2782, RFC 7505).
-        (host != ".").then(|| HostRecord {
-            host: host.to_ascii_lowercase(),
-            port,
-        })
+        (host != ".").then(|| HostRecord { host: host.to_ascii_lowercase(), port })
     };
     let records = found.answers().iter();
     let mut hosts: Vec<_> = records.filter_map(|record| host(&record.data)).collect();
@@ -324,10 +317,7 @@ mod tests {
                 let name = message.queries[0].name().clone();
                 message.metadata.response_code = ResponseCode::NoError;
                 message.answers = vec![Record::from_rdata(name, 1, RData::A(WILDCARD.into()))];
-                public
-                    .send_to(&message.to_vec().unwrap(), from)
-                    .await
-                    .unwrap();
+                public.send_to(&message.to_vec().unwrap(), from).await.unwrap();
             }
         });
         let ask = async |dns: &NameServers, host: &str| {
@@ -380,22 +370,14 @@ mod tests {
             ("to-empty", RecordType::A, Err(Unresolved::DanglingAlias)),
             ("empty", RecordType::A, none.clone()),
             ("off", RecordType::SRV, none),
-            (
-                "web",
-                RecordType::SRV,
-                Ok(&["h0.example.org.", "h1.example.org."]),
-            ),
+            ("web", RecordType::SRV, Ok(&["h0.example.org.", "h1.example.org."])),
         ] {
             let found = system.records(&format!("{name}.example.org."), kind).await;
             let hosts = found.as_ref().map(|hosts| {
                 let hosts = hosts.iter().map(|record| &*record.host);
                 hosts.collect::<Vec<_>>()
             });
-            assert_eq!(
-                hosts,
-                expected.as_ref().map(|hosts| hosts.to_vec()),
-                "{name}"
-            );
+            assert_eq!(hosts, expected.as_ref().map(|hosts| hosts.to_vec()), "{name}");
         }
     }
 }

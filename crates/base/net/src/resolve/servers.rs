@@ -47,10 +47,7 @@ struct History {
 impl NameServers {
     /// Takes one resolver for each server.
     pub(super) fn new(resolvers: Vec<TokioResolver>, rotates: bool) -> Self {
-        let server = |resolver| NameServer {
-            resolver,
-            history: Mutex::default(),
-        };
+        let server = |resolver| NameServer { resolver, history: Mutex::default() };
         Self {
             servers: resolvers.into_iter().map(server).collect(),
             rotation: rotates.then(AtomicUsize::default),
@@ -61,10 +58,7 @@ impl NameServers {
     pub(super) async fn lookup(&self, name: Name, kind: RecordType) -> Result<Lookup, NetError> {
         // An AAAA query follows each A query. If both counted, one of two servers would get all A.
         let step = usize::from(kind != RecordType::AAAA);
-        let first = self
-            .rotation
-            .as_ref()
-            .map_or(0, |next| next.fetch_add(step, Relaxed));
+        let first = self.rotation.as_ref().map_or(0, |next| next.fetch_add(step, Relaxed));
         let count = self.servers.len();
         let mut failure = NetError::NoConnections;
         for attempt in 0..2 * count {
@@ -77,10 +71,8 @@ impl NameServers {
             match result {
                 Err(error) if !error.is_no_records_found() => failure = error,
                 answer => {
-                    *server.history() = History {
-                        answered_at: Some(Instant::now()),
-                        silent_since: None,
-                    };
+                    *server.history() =
+                        History { answered_at: Some(Instant::now()), silent_since: None };
                     return answer;
                 }
             }

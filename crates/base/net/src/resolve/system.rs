@@ -150,28 +150,17 @@ pub(super) fn usable(
         }
     });
     match refused {
-        _ if !addresses.is_empty() => Ok(ResolvedName {
-            addresses,
-            ttl,
-            doubt,
-            ipv6_failure: None,
-        }),
+        _ if !addresses.is_empty() => {
+            Ok(ResolvedName { addresses, ttl, doubt, ipv6_failure: None })
+        }
         Some(reason) => Err(Unresolved::Unusable(reason.into())),
         None => Err(Unresolved::NoAddress),
     }
 }
 
 fn resolver(conf: &resolv_conf::Config) -> Result<NameServers, NetError> {
-    let server = if conf.use_vc {
-        NameServerConfig::tcp
-    } else {
-        NameServerConfig::udp_and_tcp
-    };
-    let servers = conf
-        .get_nameservers_or_local()
-        .iter()
-        .map(|ip| server(ip.into()))
-        .collect();
+    let server = if conf.use_vc { NameServerConfig::tcp } else { NameServerConfig::udp_and_tcp };
+    let servers = conf.get_nameservers_or_local().iter().map(|ip| server(ip.into())).collect();
     resolver_of(servers, conf)
 }
 
@@ -181,10 +170,7 @@ pub(super) fn resolver_of(
     conf: &resolv_conf::Config,
 ) -> Result<NameServers, NetError> {
     let resolvers = servers.into_iter().map(|server| client_of(server, conf));
-    Ok(NameServers::new(
-        resolvers.collect::<Result<_, _>>()?,
-        conf.rotate,
-    ))
+    Ok(NameServers::new(resolvers.collect::<Result<_, _>>()?, conf.rotate))
 }
 
 fn client_of(
@@ -213,10 +199,7 @@ fn search(conf: &resolv_conf::Config) -> Vec<Name> {
     if domains.is_empty() {
         domains.extend(conf.get_system_domain());
     }
-    domains
-        .iter()
-        .filter_map(|domain| Name::from_ascii(domain).ok())
-        .collect()
+    domains.iter().filter_map(|domain| Name::from_ascii(domain).ok()).collect()
 }
 
 fn servers(conf: &resolv_conf::Config) -> String {
@@ -262,10 +245,7 @@ mod tests {
     fn server_failure_is_no_refusal() {
         let errors = [ResponseCode::Refused, ResponseCode::ServFail]
             .map(|code| NetError::from(hickory_resolver::net::DnsError::ResponseCode(code)));
-        assert_eq!(
-            errors.map(|error| is_refusal(&error.to_string())),
-            [true, false]
-        );
+        assert_eq!(errors.map(|error| is_refusal(&error.to_string())), [true, false]);
     }
 
     #[test]

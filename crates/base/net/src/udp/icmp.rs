@@ -26,16 +26,13 @@ impl Socket {
         options: &SocketOptions,
     ) -> io::Result<Vec<Self>> {
         let open = |kind, identifier| Self::open_for_icmp(is_ipv6, kind, identifier, options);
-        let unprivileged: io::Result<_> = identifiers
-            .clone()
-            .map(|identifier| open(Type::DGRAM, identifier))
-            .collect();
+        let unprivileged: io::Result<_> =
+            identifiers.clone().map(|identifier| open(Type::DGRAM, identifier)).collect();
         let Err(refused) = unprivileged else {
             return unprivileged;
         };
         let raw = open(Type::RAW, 0).map_err(|_| refused)?;
-        raw.inner
-            .attach_filter(&echoes(is_ipv6, REPLY, &identifiers))?;
+        raw.inner.attach_filter(&echoes(is_ipv6, REPLY, &identifiers))?;
         Ok(vec![raw])
     }
 
@@ -92,12 +89,7 @@ fn echoes(is_ipv6: bool, types: [u8; 2], identifiers: &RangeInclusive<u16>) -> [
         step(BPF_LD | BPF_H | BPF_IND, 0, 0, 0),
         step(BPF_JMP | BPF_JEQ | BPF_K, 0, 4, type_and_code),
         step(BPF_LD | BPF_H | BPF_IND, 0, 0, 4),
-        step(
-            BPF_ALU | BPF_SUB | BPF_K,
-            0,
-            0,
-            (*identifiers.start()).into(),
-        ),
+        step(BPF_ALU | BPF_SUB | BPF_K, 0, 0, (*identifiers.start()).into()),
         step(BPF_JMP | BPF_JGE | BPF_K, 1, 0, identifiers.len() as u32),
         step(BPF_RET | BPF_K, 0, 0, u32::MAX),
         step(BPF_RET | BPF_K, 0, 0, 0),

@@ -122,11 +122,12 @@ impl<const ROOM: usize> Inbox<ROOM> {
     fn point(&mut self) {
         self.vectors.clear();
         self.headers.clear();
-        self.vectors
-            .extend(self.slots.iter_mut().map(|slot| libc::iovec {
+        self.vectors.extend(
+            self.slots.iter_mut().map(|slot| libc::iovec {
                 iov_base: slot.bytes.as_mut_ptr().cast(),
                 iov_len: ROOM,
-            }));
+            }),
+        );
         for (slot, vector) in self.slots.iter_mut().zip(&mut self.vectors) {
             // SAFETY: a header of zeros is valid: it has no buffers.
             let mut header: libc::mmsghdr = unsafe { mem::zeroed() };

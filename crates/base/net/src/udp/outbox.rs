@@ -51,10 +51,7 @@ impl<const ROOM: usize> Outbox<ROOM> {
 
     /// Adds a message to `to`, from the local address `from` if there is one. Does nothing if it has more than `ROOM` bytes.
     pub fn push(&mut self, to: SocketAddr, from: Option<IpAddr>, bytes: impl AsRef<[u8]>) {
-        let via = Via {
-            source: from,
-            ..Via::default()
-        };
+        let via = Via { source: from, ..Via::default() };
         self.push_via(to, &via, bytes);
     }
 
@@ -113,11 +110,10 @@ impl<const ROOM: usize> Outbox<ROOM> {
         self.vectors.clear();
         self.headers.clear();
         let filled = &mut self.slots[..self.filled];
-        self.vectors
-            .extend(filled.iter_mut().map(|slot| libc::iovec {
-                iov_base: slot.bytes.as_mut_ptr().cast(),
-                iov_len: slot.length,
-            }));
+        self.vectors.extend(filled.iter_mut().map(|slot| libc::iovec {
+            iov_base: slot.bytes.as_mut_ptr().cast(),
+            iov_len: slot.length,
+        }));
         for (slot, vector) in filled.iter_mut().zip(&mut self.vectors) {
             // SAFETY: a header of zeros is valid: it has no buffers.
             let mut header: libc::mmsghdr = unsafe { mem::zeroed() };
@@ -161,18 +157,9 @@ fn write_via(control: &mut [u8; CONTROL], via: &Via, is_ipv6: bool) -> usize {
     let Some(traffic_class) = via.traffic_class else {
         return length;
     };
-    let (level, kind) = if is_ipv6 {
-        (libc::SOL_IPV6, libc::IPV6_TCLASS)
-    } else {
-        (libc::SOL_IP, libc::IP_TOS)
-    };
-    length
-        + write_control(
-            &mut control[length..],
-            level,
-            kind,
-            i32::from(traffic_class),
-        )
+    let (level, kind) =
+        if is_ipv6 { (libc::SOL_IPV6, libc::IPV6_TCLASS) } else { (libc::SOL_IP, libc::IP_TOS) };
+    length + write_control(&mut control[length..], level, kind, i32::from(traffic_class))
 }
 
 /// Writes one control message to the start of `control`, and returns its length.

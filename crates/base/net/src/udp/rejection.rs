@@ -57,10 +57,7 @@ impl Rejection {
 pub(crate) fn next(socket: BorrowedFd<'_>) -> io::Result<Option<Rejection>> {
     let mut control = [0_u64; 64];
     let mut quote = [0; QUOTE];
-    let mut vector = libc::iovec {
-        iov_base: quote.as_mut_ptr().cast(),
-        iov_len: QUOTE,
-    };
+    let mut vector = libc::iovec { iov_base: quote.as_mut_ptr().cast(), iov_len: QUOTE };
     // SAFETY: a socket address of zeros is valid: it has no family.
     let mut name: libc::sockaddr_storage = unsafe { mem::zeroed() };
     // SAFETY: a header of zeros is valid: it has no buffers.
@@ -90,10 +87,7 @@ pub(crate) fn next(socket: BorrowedFd<'_>) -> io::Result<Option<Rejection>> {
             );
             let extended = plain::<libc::sock_extended_err>(data).filter(|_| is_error)?;
             // The sender's address follows the error.
-            Some((
-                extended,
-                offender(&data[size_of::<libc::sock_extended_err>()..]),
-            ))
+            Some((extended, offender(&data[size_of::<libc::sock_extended_err>()..])))
         });
         let local = messages().find_map(destination);
         let pinged = socket_address(&name, header.msg_namelen);

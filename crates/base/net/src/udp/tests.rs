@@ -71,8 +71,7 @@ fn wrong_length_is_reported() {
     let to = socket("127.0.0.1:0");
     let from = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     for length in [0, 63, 64, 65, 1000] {
-        from.send_to(&vec![1; length], to.local_addr().unwrap())
-            .unwrap();
+        from.send_to(&vec![1; length], to.local_addr().unwrap()).unwrap();
         let mut inbox = Inbox::new(2);
         until(|| to.receive(&mut inbox).unwrap() == 1);
         let datagram = inbox.datagrams().next().unwrap();
@@ -182,10 +181,7 @@ fn wait_ends_for_each_reason() {
 fn lost_datagrams_are_counted() {
     let to = Socket::bind(
         "127.0.0.1:0".parse().unwrap(),
-        &SocketOptions {
-            receive_buffer: 1,
-            ..SocketOptions::default()
-        },
+        &SocketOptions { receive_buffer: 1, ..SocketOptions::default() },
     )
     .unwrap();
     let from = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();

@@ -21,10 +21,7 @@ pub struct Waker(Arc<OwnedFd>);
 impl Waker {
     /// Creates one for one waiting thread.
     pub fn new() -> io::Result<Self> {
-        Ok(Self(Arc::new(eventfd(
-            0,
-            EventfdFlags::NONBLOCK | EventfdFlags::CLOEXEC,
-        )?)))
+        Ok(Self(Arc::new(eventfd(0, EventfdFlags::NONBLOCK | EventfdFlags::CLOEXEC)?)))
     }
 
     /// Ends the current wait, or the next one.
@@ -54,10 +51,8 @@ pub fn wait<'a, F: AsFd + 'a>(
         os.wait(Duration::from_nanos(left), &mut is_woken);
         return Ok(());
     }
-    let timeout = Timespec {
-        tv_sec: (left / 1_000_000_000) as i64,
-        tv_nsec: (left % 1_000_000_000) as i64,
-    };
+    let timeout =
+        Timespec { tv_sec: (left / 1_000_000_000) as i64, tv_nsec: (left % 1_000_000_000) as i64 };
     let mut watched = vec![PollFd::new(&waker.0, PollFlags::IN)];
     let readers = readers.into_iter();
     watched.extend(readers.map(|reader| PollFd::new(reader, PollFlags::IN)));

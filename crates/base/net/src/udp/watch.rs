@@ -50,11 +50,7 @@ impl Watch {
     /// Returns the sockets that have a datagram or an ICMP error to read.
     pub fn ready(&self) -> io::Result<impl Iterator<Item = ReadySocket> + use<>> {
         let mut events = Vec::with_capacity(self.sockets);
-        epoll::wait(
-            &self.epoll,
-            spare_capacity(&mut events),
-            Some(&Timespec::default()),
-        )?;
+        epoll::wait(&self.epoll, spare_capacity(&mut events), Some(&Timespec::default()))?;
         let ready = |epoll::Event { flags, data }| ReadySocket {
             position: data.u64() as usize,
             has_errors: flags.contains(epoll::EventFlags::ERR),

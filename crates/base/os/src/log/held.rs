@@ -28,10 +28,7 @@ impl HeldWarnings {
 
     pub fn into_lines(mut self, format: Format) -> VecDeque<String> {
         if self.omitted > 0 {
-            let text = format!(
-                "{} warnings are omitted here; 2>FILE keeps all",
-                self.omitted
-            );
+            let text = format!("{} warnings are omitted here; 2>FILE keeps all", self.omitted);
             let line = LogLine::new(format, Level::WARN).message(&text);
             self.lines.insert(MAX_LINES / 2, line.finish());
         }
@@ -61,10 +58,7 @@ mod tests {
             held.push(number.to_string());
         }
         let lines = held.into_lines(Format::Logfmt);
-        assert_eq!(
-            [0, 9, 11, 20].map(|at| &*lines[at]),
-            ["1", "10", "91", "100"]
-        );
+        assert_eq!([0, 9, 11, 20].map(|at| &*lines[at]), ["1", "10", "91", "100"]);
         assert!(lines[10].contains("80 warnings are omitted"));
     }
 }

@@ -45,16 +45,8 @@ pub struct Writer {
 pub fn new(lines: usize, format: Format) -> (Queue, Writer) {
     let (sender, receiver) = sync_channel(lines);
     let waiting = Arc::default();
-    let queue = Queue {
-        lines: sender,
-        waiting: Arc::clone(&waiting),
-    };
-    let writer = Writer {
-        lines: receiver,
-        waiting,
-        format,
-        reported: LOST.get(),
-    };
+    let queue = Queue { lines: sender, waiting: Arc::clone(&waiting) };
+    let writer = Writer { lines: receiver, waiting, format, reported: LOST.get() };
     (queue, writer)
 }
 
@@ -146,10 +138,7 @@ mod tests {
         }
         let before = Instant::now();
         queue.wait(Some(Duration::from_millis(20)));
-        assert!(
-            before.elapsed() >= Duration::from_millis(20),
-            "not all is written"
-        );
+        assert!(before.elapsed() >= Duration::from_millis(20), "not all is written");
 
         let reading = thread::spawn(move || {
             let lines = BufReader::new(reader).lines();

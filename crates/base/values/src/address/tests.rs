@@ -22,20 +22,11 @@ fn valid_addresses_are_parsed() {
     assert_eq!(parse("192.0.2.0/24"), Ok(net("192.0.2.0/24", None)));
     assert_eq!(parse("192.0.2.0/24:9"), Ok(net("192.0.2.0/24", Some(9))));
     assert_eq!(parse("2001:db8::/120"), Ok(net("2001:db8::/120", None)));
-    assert_eq!(
-        parse("2001:db8::/120:9"),
-        Ok(net("2001:db8::/120", Some(9)))
-    );
-    assert_eq!(
-        parse("[2001:db8::/120]:9"),
-        Ok(net("2001:db8::/120", Some(9)))
-    );
+    assert_eq!(parse("2001:db8::/120:9"), Ok(net("2001:db8::/120", Some(9))));
+    assert_eq!(parse("[2001:db8::/120]:9"), Ok(net("2001:db8::/120", Some(9))));
     let kind = AddressKind::Name("web_1.example.org.");
     let port = Some(9);
-    assert_eq!(
-        parse("web_1.example.org.:9"),
-        Ok(ParsedAddress { kind, port })
-    );
+    assert_eq!(parse("web_1.example.org.:9"), Ok(ParsedAddress { kind, port }));
 }
 
 #[test]
@@ -50,26 +41,17 @@ fn invalid_addresses_are_refused() {
             "192.0.2.256",
             r#"invalid IPv4 address "192.0.2.256": expected four numbers from 0 to 255"#,
         ),
-        (
-            "10.0",
-            r#"invalid IPv4 address "10.0": expected four numbers from 0 to 255"#,
-        ),
+        ("10.0", r#"invalid IPv4 address "10.0": expected four numbers from 0 to 255"#),
         (
             "2001:db8::7:g",
             r#"invalid IPv6 address "2001:db8::7:g"; write a port after brackets: [2001:db8::7]:4862"#,
         ),
-        (
-            "[2001:db8::7",
-            r#""[2001:db8::7" has no closing bracket; write [2001:db8::7]"#,
-        ),
+        ("[2001:db8::7", r#""[2001:db8::7" has no closing bracket; write [2001:db8::7]"#),
         (
             "[2001:db8::7]9",
             r#"unexpected "9" after the bracket; write a port as [2001:db8::7]:4862"#,
         ),
-        (
-            "[a]:9",
-            r#"invalid IPv6 address "a"; only IPv6 addresses have brackets"#,
-        ),
+        ("[a]:9", r#"invalid IPv6 address "a"; only IPv6 addresses have brackets"#),
         (
             "192.0.2.1-9",
             r#""192.0.2.1-9" is a range; write a network such as 192.0.2.0/24, or each address"#,
@@ -88,27 +70,12 @@ fn invalid_addresses_are_refused() {
             "a..b",
             r#"invalid host name "a..b": expected parts of 1 to 63 characters, and at most 253 in total"#,
         ),
-        (
-            "fe80::1%eth0",
-            r#""fe80::1%eth0" names an interface; write a global address"#,
-        ),
-        (
-            "::ffff:192.0.2.1",
-            "::ffff:192.0.2.1 is an IPv4 address in IPv6 form; write 192.0.2.1",
-        ),
-        (
-            "224.0.0.1",
-            "224.0.0.1 is a multicast address; list the hosts one by one",
-        ),
+        ("fe80::1%eth0", r#""fe80::1%eth0" names an interface; write a global address"#),
+        ("::ffff:192.0.2.1", "::ffff:192.0.2.1 is an IPv4 address in IPv6 form; write 192.0.2.1"),
+        ("224.0.0.1", "224.0.0.1 is a multicast address; list the hosts one by one"),
         ("0.0.0.0", "0.0.0.0 is not the address of a host"),
-        (
-            "a:80/healthz",
-            "only a URL can have a path; for probe: http, write http://a:80/PATH",
-        ),
-        (
-            "a/24",
-            r#"invalid address "a"; write a network as 198.51.100.0/24"#,
-        ),
+        ("a:80/healthz", "only a URL can have a path; for probe: http, write http://a:80/PATH"),
+        ("a/24", r#"invalid address "a"; write a network as 198.51.100.0/24"#),
         (
             "192.0.2.1/24",
             "192.0.2.1/24 has host bits set; write 192.0.2.0/24 for the network or 192.0.2.1 for the host",

@@ -33,16 +33,8 @@ const ADDRESSES: [&str; 14] = [
 const HOSTS: [&str; 4] = ["fqdn", "dnsname", "hostname", "host"];
 
 /// Headings of the names of targets, the best first.
-const NAMES: [&str; 8] = [
-    "hostname",
-    "name",
-    "devicename",
-    "host",
-    "device",
-    "server",
-    "node",
-    "fqdn",
-];
+const NAMES: [&str; 8] =
+    ["hostname", "name", "devicename", "host", "device", "server", "node", "fqdn"];
 
 /// Parts of headings whose addresses are not those of the host.
 const OTHER_ADDRESSES: [&str; 6] = ["gateway", "mask", "subnet", "dns", "router", "version"];
@@ -90,15 +82,9 @@ impl Layout {
             Some(wanted) => {
                 let width = body.iter().map(|row| row.cells.len()).max().unwrap_or(0);
                 let number = || {
-                    wanted
-                        .parse::<usize>()
-                        .ok()?
-                        .checked_sub(1)
-                        .filter(|&column| column < width)
+                    wanted.parse::<usize>().ok()?.checked_sub(1).filter(|&column| column < width)
                 };
-                keys.iter()
-                    .position(|known| *known == key(wanted))
-                    .or_else(number)
+                keys.iter().position(|known| *known == key(wanted)).or_else(number)
             }
             None if is_table => find_address(headings, &keys, &body)?,
             None => None,
@@ -135,9 +121,7 @@ impl Layout {
         };
         let mut seen = HashSet::new();
         let body = rows[self.header.map_or(0, |header| header + 1)..].iter();
-        let mut cells = body
-            .filter(|row| !row.is_comment())
-            .map(|row| row.cell(column));
+        let mut cells = body.filter(|row| !row.is_comment()).map(|row| row.cell(column));
         let are_names = cells.all(|cell| cell.contains(char::is_alphabetic) && seen.insert(cell));
         (are_names && column != self.address).then_some(column)
     }
@@ -159,13 +143,9 @@ pub fn is_aligned(rows: &[Row]) -> bool {
         return false;
     }
     let varies = |measure: fn(&Row) -> Option<usize>| {
-        let rows = rows
-            .iter()
-            .filter(|row| !row.is_comment() && row.filled().count() > 1);
+        let rows = rows.iter().filter(|row| !row.is_comment() && row.filled().count() > 1);
         let mut values = rows.filter_map(measure);
-        values
-            .next()
-            .is_some_and(|first| values.any(|other| other != first))
+        values.next().is_some_and(|first| values.any(|other| other != first))
     };
     let addresses_line_up = || {
         varies(|row| row.cells.iter().position(|cell| is_ip(cell)))
@@ -206,10 +186,7 @@ pub fn tables<'a>(rows: &'a [Row], expected: Expected<'_>) -> Vec<&'a [Row]> {
     let mut starts = vec![0];
     starts.extend((body..rows.len()).filter(|&index| is_header(&rows[index])));
     starts.push(rows.len());
-    starts
-        .windows(2)
-        .map(|ends| &rows[ends[0]..ends[1]])
-        .collect()
+    starts.windows(2).map(|ends| &rows[ends[0]..ends[1]]).collect()
 }
 
 /// Returns whether a row certainly has headings. Words such as `server` and `host` are values too.
@@ -226,9 +203,7 @@ pub fn heads_addresses(row: &Row) -> bool {
 
 /// Returns the columns that have one of these headings, in the order of `known`.
 fn columns<'a>(keys: &'a [String], known: &'a [&str]) -> impl Iterator<Item = usize> + 'a {
-    known
-        .iter()
-        .filter_map(|known| keys.iter().position(|key| key == known))
+    known.iter().filter_map(|known| keys.iter().position(|key| key == known))
 }
 
 fn is_known(row: &Row, wanted: Option<&str>) -> bool {
@@ -255,10 +230,7 @@ fn is_host(cell: &str) -> bool {
 }
 
 fn has_ips(body: &[&Row], column: usize) -> bool {
-    let cells = body
-        .iter()
-        .map(|row| row.cell(column))
-        .filter(|cell| !is_no_address(cell));
+    let cells = body.iter().map(|row| row.cell(column)).filter(|cell| !is_no_address(cell));
     let ips = cells.clone().filter(|cell| is_ip(cell)).count();
     ips > 0 && 2 * ips >= cells.count()
 }
@@ -294,12 +266,10 @@ fn resembles(row: &Row, below: &[Row]) -> bool {
 /// Returns whether a row has nothing, or a remark, wherever the next row with IP addresses has them.
 fn lacks_address(row: &Row, below: &[Row]) -> bool {
     let mut below = below.iter().take(HEADER_WITHIN);
-    below
-        .find(|other| other.filled().any(is_ip))
-        .is_some_and(|other| {
-            let mut columns = (0..other.cells.len()).filter(|&column| is_ip(other.cell(column)));
-            columns.all(|column| is_no_address(row.cell(column)))
-        })
+    below.find(|other| other.filled().any(is_ip)).is_some_and(|other| {
+        let mut columns = (0..other.cells.len()).filter(|&column| is_ip(other.cell(column)));
+        columns.all(|column| is_no_address(row.cell(column)))
+    })
 }
 
 /// Returns the column of addresses: by its heading, else by its content, else that of the host names.
@@ -315,10 +285,7 @@ fn find_address(
     }
     let is_other = |column: usize| {
         let key = keys.get(column).map_or("", String::as_str);
-        let heading = headings
-            .get(column)
-            .map_or("", String::as_str)
-            .to_lowercase();
+        let heading = headings.get(column).map_or("", String::as_str).to_lowercase();
         let mut words = heading.split(|c: char| !c.is_alphanumeric());
         OTHER_ADDRESSES.iter().any(|part| key.contains(part))
             || words.any(|word| OTHER_DEVICES.iter().any(|device| word.starts_with(device)))

@@ -7,11 +7,7 @@ fn import(text: &str, expected: Expected<'_>) -> Result<Option<Vec<String>>, Str
     let mut group = ImportedGroup::new("a");
     let is_table = read(text, expected, &mut group)?;
     let written = group.to_string();
-    let lines = written
-        .lines()
-        .skip(1)
-        .map(str::trim)
-        .filter(|line| *line != "targets:");
+    let lines = written.lines().skip(1).map(str::trim).filter(|line| *line != "targets:");
     Ok(is_table.then(|| lines.map(str::to_owned).collect()))
 }
 
@@ -55,13 +51,7 @@ fn rows_without_a_host_get_a_comment_with_their_line() {
 
 #[test]
 fn secrets_become_neither_labels_nor_comments() {
-    for heading in [
-        "Password",
-        "iLO PW",
-        "ansible_ssh_pass",
-        "SNMP community",
-        "ApiKey",
-    ] {
+    for heading in ["Password", "iLO PW", "ansible_ssh_pass", "SNMP community", "ApiKey"] {
         let table = format!(
             "IP,{heading},Bypass\n192.0.2.1,sesame,on\nDHCP,sesame,\n192.0.2.3,se,same,on\n"
         );
@@ -84,26 +74,11 @@ fn address_column_is_found_by_heading_or_content() {
             "Gateway,IPv4\n192.0.2.254,192.0.2.1",
             "- {address: 192.0.2.1, labels: {gateway: 192.0.2.254}}",
         ),
-        (
-            "Rechner;Adresse\nweb;192.0.2.1",
-            "- {address: 192.0.2.1, labels: {rechner: web}}",
-        ),
-        (
-            "Hostname,Address\nweb,Main St. 1",
-            "- {address: web, labels: {address: 'Main St. 1'}}",
-        ),
-        (
-            "Hostname,Netmask\nweb,255.0.0.0",
-            "- {address: web, labels: {netmask: 255.0.0.0}}",
-        ),
-        (
-            "Name,FQDN\nweb,w.example.org",
-            "- {name: web, address: w.example.org}",
-        ),
-        (
-            "web 1\t192.0.2.1",
-            "- {address: 192.0.2.1, labels: {column_1: 'web 1'}}",
-        ),
+        ("Rechner;Adresse\nweb;192.0.2.1", "- {address: 192.0.2.1, labels: {rechner: web}}"),
+        ("Hostname,Address\nweb,Main St. 1", "- {address: web, labels: {address: 'Main St. 1'}}"),
+        ("Hostname,Netmask\nweb,255.0.0.0", "- {address: web, labels: {netmask: 255.0.0.0}}"),
+        ("Name,FQDN\nweb,w.example.org", "- {name: web, address: w.example.org}"),
+        ("web 1\t192.0.2.1", "- {address: 192.0.2.1, labels: {column_1: 'web 1'}}"),
         (
             "#,IP,Group,2nd OS,a,A\n1,192.0.2.1,x,y,b,c",
             "- {address: 192.0.2.1, labels: {_2nd_os: y, a: b, a_6: c, column_1: 1, exported_group: x}}",
@@ -158,10 +133,7 @@ fn untidy_tables_lose_no_host_and_invent_none() {
         ),
         (
             "Host,Rack\nweb-1,r7\nHost,Rack\nweb-2,r8",
-            &[
-                "- {address: web-1, labels: {rack: r7}}",
-                "- {address: web-2, labels: {rack: r8}}",
-            ],
+            &["- {address: web-1, labels: {rack: r7}}", "- {address: web-2, labels: {rack: r8}}"],
         ),
         (
             "Hostname,iLO\nweb-1.example.org,192.0.2.1",
@@ -189,10 +161,7 @@ fn untidy_tables_lose_no_host_and_invent_none() {
 fn user_chooses_where_the_table_is_ambiguous() {
     let table = "LAN,SAN\n192.0.2.1,198.51.100.1";
     let error = import(table, Expected::Table(None)).unwrap_err();
-    assert!(
-        error.contains("columns 1 and 2 both have addresses"),
-        "{error}"
-    );
+    assert!(error.contains("columns 1 and 2 both have addresses"), "{error}");
     for column in ["san", "2"] {
         assert_eq!(
             targets(table, Expected::Table(Some(column))),
@@ -203,11 +172,7 @@ fn user_chooses_where_the_table_is_ambiguous() {
         (table, Some("3"), "there is no column \"3\""),
         ("Hostname,IP\n", None, "has headings, but no rows"),
         ("Rechner\tOrt\nweb\tBonn", None, "cannot tell which column"),
-        (
-            "IP,Note\n192.0.2.1,\"open\n192.0.2.2,b\n",
-            None,
-            "line 2 opens a quote",
-        ),
+        ("IP,Note\n192.0.2.1,\"open\n192.0.2.2,b\n", None, "line 2 opens a quote"),
     ] {
         let error = import(table, Expected::Table(column)).unwrap_err();
         assert!(error.contains(said), "{error}");

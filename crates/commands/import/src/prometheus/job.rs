@@ -75,10 +75,7 @@ impl<'a> ScrapeJob<'a> {
         if let Some(params) = field.key("params").given() {
             for (_, param) in params.named_values("{module: [icmp]}")? {
                 if let Some(first) = param.unnumbered_items().next() {
-                    added.insert(
-                        format!("__param_{}", param.name()),
-                        first.text()?.to_owned(),
-                    );
+                    added.insert(format!("__param_{}", param.name()), first.text()?.to_owned());
                 }
             }
         }
@@ -108,10 +105,7 @@ impl<'a> ScrapeJob<'a> {
 
     /// Returns the address that the rules give to every target, also to those of unread lists.
     pub fn fixed_address(&self) -> Option<&str> {
-        let rule = self
-            .rules
-            .iter()
-            .rfind(|rule| rule.target_label == ADDRESS)?;
+        let rule = self.rules.iter().rfind(|rule| rule.target_label == ADDRESS)?;
         let is_fixed = rule.source_labels.is_empty() && !rule.replacement.contains('$');
         is_fixed.then_some(&rule.replacement)
     }
@@ -234,18 +228,11 @@ impl<'a> ScrapeJob<'a> {
         if try_relabel(&self.rules, &mut labels).map_err(|error| error.to_string())? {
             labels.retain(|_, value| !value.is_empty());
             // Prometheus sends the job's `params` also if a rule has removed their labels.
-            for (name, value) in self
-                .added
-                .iter()
-                .filter(|(name, _)| name.starts_with("__param_"))
+            for (name, value) in self.added.iter().filter(|(name, _)| name.starts_with("__param_"))
             {
                 labels.entry(name.clone()).or_insert_with(|| value.clone());
             }
-            self.targets.push(JobTarget {
-                written,
-                labels,
-                is_listed,
-            });
+            self.targets.push(JobTarget { written, labels, is_listed });
         } else if !is_listed {
             self.dropped.push(written);
         }
@@ -268,9 +255,8 @@ impl JobTarget {
     /// Adds it to a group with this address. One of a list gets only a comment if the monitor would skip it.
     pub fn add_to(&self, group: &mut ImportedGroup, address: &str) {
         let name = self.label("instance");
-        let virtual_host = self
-            .label(HOSTNAME)
-            .filter(|_| matches!(group.probe, Probe::Http | Probe::Tls));
+        let virtual_host =
+            self.label(HOSTNAME).filter(|_| matches!(group.probe, Probe::Http | Probe::Tls));
         if self.is_listed {
             return group.check_listed(address, virtual_host, name);
         }
@@ -290,12 +276,10 @@ fn items(node: &Node) -> &[Node] {
 
 /// Returns the texts that a key has in the sources of a kind of discovery.
 fn values<'a>(sources: &'a Node, key: &'a str) -> impl Iterator<Item = &'a str> {
-    let nodes = items(sources)
-        .iter()
-        .filter_map(move |source| match &source.value {
-            Value::Map(entries) => get(entries, key),
-            _ => None,
-        });
+    let nodes = items(sources).iter().filter_map(move |source| match &source.value {
+        Value::Map(entries) => get(entries, key),
+        _ => None,
+    });
     nodes.flat_map(items).filter_map(|node| match &node.value {
         Value::Text(text) => Some(text.as_str()),
         _ => None,

@@ -63,10 +63,7 @@ pub fn groups(job: &ScrapeJob<'_>, modules: &[ProbeModule]) -> Vec<ImportedGroup
     if takes_lists {
         name_unread(job, modules, &mut left_out);
     } else {
-        job.refuse_lists(
-            "no icmp, tcp or http module that can be imported",
-            &mut left_out,
-        );
+        job.refuse_lists("no icmp, tcp or http module that can be imported", &mut left_out);
     }
     match groups.first_mut() {
         Some(first) => first.take_notes(left_out),
@@ -116,10 +113,7 @@ fn add_targets<'a>(
             exporters::add(&mut draft.group, exporter, address);
         }
         for (label, key) in [(INTERVAL, "interval"), ("__scrape_timeout__", "timeout")] {
-            if let Some(value) = target
-                .label(label)
-                .filter(|value| *value != job.added[label])
-            {
+            if let Some(value) = target.label(label).filter(|value| *value != job.added[label]) {
                 let note =
                     format!("not imported: the {key} {value} of {address}: give it an override");
                 draft.group.note(note);
@@ -147,16 +141,11 @@ fn add_lists<'a>(job: &'a ScrapeJob<'_>, set: &[&'a ProbeModule], draft: &mut Dr
         || listed().any(|target| target.label(MODULE) != of_job);
     job.copy_lists(&mut draft.group);
     if !draft.group.lists.is_empty() {
-        let filter = ListFilter {
-            modules: set,
-            has_several_modules,
-        };
+        let filter = ListFilter { modules: set, has_several_modules };
         let rules = lists::rules(job.written_rules, &job.added, Some(&filter));
         draft.group.lists.push(("relabel_configs", rules));
         (draft.group.exporters).extend(job.fixed_address().map(str::to_owned));
-        draft
-            .used
-            .extend(used.iter().map(|module| (&*module.name, **module)));
+        draft.used.extend(used.iter().map(|module| (&*module.name, **module)));
     }
     true
 }
@@ -185,9 +174,7 @@ fn add_settings(job: &ScrapeJob<'_>, first: &ProbeModule, draft: &mut Draft<'_>)
     let interval = duration::parse(written).ok().filter(|time| !time.is_zero());
     if interval.is_none_or(|interval| interval > LONGEST_INTERVAL) {
         let most = show(LONGEST_INTERVAL);
-        group.note(format!(
-            "not imported: scrape_interval: {written}: at most {most}"
-        ));
+        group.note(format!("not imported: scrape_interval: {written}: at most {most}"));
     }
     let setting = interval.map(|interval| ("interval", show(interval.min(LONGEST_INTERVAL))));
     group.settings.extend(setting);

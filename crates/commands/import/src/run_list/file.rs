@@ -32,34 +32,19 @@ pub fn is_stdin(file: &Path) -> bool {
 pub fn read(file: &Path) -> Result<(Vec<ListedHost>, usize), Errors> {
     let (file, bytes) = if is_stdin(file) {
         // `/dev/stdin` cannot be opened if it is a socket, or another user's pipe.
-        (
-            Path::new("standard input"),
-            read_bounded(io::stdin(), MAX_LINES),
-        )
+        (Path::new("standard input"), read_bounded(io::stdin(), MAX_LINES))
     } else {
-        (
-            file,
-            File::open(file).and_then(|file| read_bounded(file, MAX_LINES)),
-        )
+        (file, File::open(file).and_then(|file| read_bounded(file, MAX_LINES)))
     };
     let name = file.display();
-    let bytes = bytes.map_err(|error| {
-        Errors(vec![format!(
-            "{name}: cannot read the list of hosts: {error}"
-        )])
-    })?;
-    let HostList {
-        hosts,
-        mut skipped,
-        skipped_hosts,
-    } = HostList::parse(&bytes, file)?;
+    let bytes = bytes
+        .map_err(|error| Errors(vec![format!("{name}: cannot read the list of hosts: {error}")]))?;
+    let HostList { hosts, mut skipped, skipped_hosts } = HostList::parse(&bytes, file)?;
     if skipped.len() > MAX_SKIPPED {
         let more = skipped.split_off(MAX_SKIPPED).len();
         skipped.push(format!("text in {more} more lines"));
     }
-    let skipped = skipped
-        .iter()
-        .map(|what| format!("{name}: ignored: {what}"));
+    let skipped = skipped.iter().map(|what| format!("{name}: ignored: {what}"));
     if hosts.is_empty() {
         let error = format!("{name}: no hosts; write a name, address, network or URL on each line");
         return Err(Errors(skipped.chain([error]).collect()));
@@ -71,10 +56,7 @@ pub fn read(file: &Path) -> Result<(Vec<ListedHost>, usize), Errors> {
 }
 
 pub fn too_many() -> String {
-    format!(
-        "too many hosts: the limit is {}; split the list",
-        text::hosts(MOST_TARGETS as u32)
-    )
+    format!("too many hosts: the limit is {}; split the list", text::hosts(MOST_TARGETS as u32))
 }
 
 /// Reads a list, and stops at too many different lines: parsing them would take gigabytes.
@@ -102,8 +84,5 @@ fn read_bounded(source: impl Read, max_lines: usize) -> io::Result<Vec<u8>> {
 fn reading_stops_at_too_many_hosts() {
     assert!(read_bounded(&b"a\n# c\nb\na\n"[..], 2).is_ok());
     let endless = Read::chain(&b"a\nb\nc\n"[..], io::repeat(b'd'));
-    assert_eq!(
-        read_bounded(endless, 2).unwrap_err().to_string(),
-        too_many()
-    );
+    assert_eq!(read_bounded(endless, 2).unwrap_err().to_string(), too_many());
 }

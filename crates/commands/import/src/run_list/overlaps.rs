@@ -32,10 +32,7 @@ pub fn resolve(
         let mut free = endpoints(text);
         free.retain(|&endpoint| taken.insert(endpoint));
         if taken.len() > MOST_TARGETS {
-            return Err(Errors(vec![format!(
-                "heartprobe: {text:?}: {}",
-                too_many()
-            )]));
+            return Err(Errors(vec![format!("heartprobe: {text:?}: {}", too_many())]));
         }
         Ok(free)
     };
@@ -48,9 +45,7 @@ pub fn resolve(
     for (line, host) in lines {
         let size = size(&host.address);
         // Later checks skip such a network for its family, or refuse it for its size.
-        let free = (size <= MOST_TARGETS as u128)
-            .then(|| take(&host.address))
-            .transpose()?;
+        let free = (size <= MOST_TARGETS as u128).then(|| take(&host.address)).transpose()?;
         match free.filter(|free| (free.len() as u128) < size) {
             Some(free) => kept.extend(free.into_iter().map(|endpoint| (line, unnamed(endpoint)))),
             None => kept.push((line, host)),
@@ -94,14 +89,8 @@ fn endpoints(text: &str) -> Vec<Endpoint> {
 }
 
 fn unnamed((ip, port): Endpoint) -> ListedHost {
-    let address = port.map_or_else(
-        || ip.to_string(),
-        |port| SocketAddr::new(ip, port).to_string(),
-    );
-    ListedHost {
-        address,
-        name: None,
-    }
+    let address = port.map_or_else(|| ip.to_string(), |port| SocketAddr::new(ip, port).to_string());
+    ListedHost { address, name: None }
 }
 
 #[cfg(test)]
@@ -112,10 +101,7 @@ mod tests {
     fn list(text: &str) -> Vec<ListedHost> {
         let hosts = text.split(' ').map(|word| {
             let mut parts = word.split('=').map(str::to_owned);
-            ListedHost {
-                address: parts.next().unwrap(),
-                name: parts.next(),
-            }
+            ListedHost { address: parts.next().unwrap(), name: parts.next() }
         });
         hosts.collect()
     }
@@ -124,14 +110,8 @@ mod tests {
     fn each_host_is_left_once_with_its_name() {
         for (listed, expected) in [
             ("10.0.0.0/30 10.0.0.1=gate a", "10.0.0.2 10.0.0.1=gate a"),
-            (
-                "10.0.0.0/29 10.0.0.4/30",
-                "10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4 10.0.0.4/30",
-            ),
-            (
-                "10.0.0.0/24=lan 10.0.0.255 192.0.2.1",
-                "10.0.0.0/24 10.0.0.255",
-            ),
+            ("10.0.0.0/29 10.0.0.4/30", "10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4 10.0.0.4/30"),
+            ("10.0.0.0/24=lan 10.0.0.255 192.0.2.1", "10.0.0.0/24 10.0.0.255"),
             ("2001:db8::1 2001:db8:0::1", "2001:db8::1"),
             ("10.0.0.1:22 10.0.0.1:80", "10.0.0.1:22 10.0.0.1:80"),
             ("a=B b c=x d=X e=10.0.0.1", "a b c=x d e"),

@@ -14,10 +14,7 @@ pub struct Ping {
 impl Ping {
     /// Returns the probe of a module, if that pings.
     fn of_module(name: &str) -> Option<Self> {
-        Some(Self {
-            is_ipv6: name.strip_prefix("FPing")?.ends_with('6'),
-            ..Self::default()
-        })
+        Some(Self { is_ipv6: name.strip_prefix("FPing")?.ends_with('6'), ..Self::default() })
     }
 
     /// Returns the keys of a group that do the same, with their values in YAML.
@@ -27,10 +24,7 @@ impl Ping {
             ("source_address", self.source.as_deref()),
             ("source_interface", self.interface.as_deref()),
         ];
-        settings
-            .into_iter()
-            .filter_map(|(key, value)| Some((key, quoted(value?))))
-            .collect()
+        settings.into_iter().filter_map(|(key, value)| Some((key, quoted(value?)))).collect()
     }
 }
 
@@ -45,11 +39,7 @@ pub struct Probes {
 
 impl Default for Probes {
     fn default() -> Self {
-        Self {
-            defined: Vec::new(),
-            module: 0,
-            left_out: ImportedGroup::new("Probes"),
-        }
+        Self { defined: Vec::new(), module: 0, left_out: ImportedGroup::new("Probes") }
     }
 }
 
@@ -62,8 +52,7 @@ impl Probes {
             self.defined.push((instance.trim().to_owned(), ping));
         } else if let Some(module) = line.strip_prefix('+').map(str::trim) {
             self.module = self.defined.len();
-            self.defined
-                .push((module.to_owned(), Ping::of_module(module)));
+            self.defined.push((module.to_owned(), Ping::of_module(module)));
         } else if let Some((key, value)) = line.split_once('=')
             && let Some((name, Some(ping))) = self.defined.last_mut()
         {

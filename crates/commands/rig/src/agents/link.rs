@@ -171,11 +171,7 @@ impl AckSocket {
         } else {
             SocketAddr::from(([0; 4], AGENT_PORT))
         };
-        Ok(Self {
-            socket: Socket::bind(any, &options)?,
-            inbox: Inbox::new(BATCH),
-            ring,
-        })
+        Ok(Self { socket: Socket::bind(any, &options)?, inbox: Inbox::new(BATCH), ring })
     }
 
     /// Calls `take` with the source, the destination and the bytes of each waiting datagram.
@@ -185,11 +181,7 @@ impl AckSocket {
     ) -> io::Result<()> {
         while let Some([from_high, from_low, to_high, to_low, words @ ..]) = (self.ring)() {
             let from = SocketAddr::new(Address([from_high, from_low]).ip(), BEAT_PORT);
-            take(
-                from,
-                Some(Address([to_high, to_low]).ip()),
-                &Packet(words).to_bytes(),
-            );
+            take(from, Some(Address([to_high, to_low]).ip()), &Packet(words).to_bytes());
         }
         loop {
             let count = self.socket.receive(&mut self.inbox)?;

@@ -71,9 +71,8 @@ impl BeatLog {
     /// pauses that are over do not count.
     pub fn longest_silence(&self, service: usize, [from, until]: [u64; 2]) -> u64 {
         let current = until.saturating_sub(self.latest(service));
-        let [begin, end] = self.gaps[self.places[service] as usize]
-            .each_ref()
-            .map(|at| at.load(Relaxed));
+        let [begin, end] =
+            self.gaps[self.places[service] as usize].each_ref().map(|at| at.load(Relaxed));
         if end < from {
             return current;
         }

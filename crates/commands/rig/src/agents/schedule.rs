@@ -133,9 +133,8 @@ pub(super) struct BeatSchedule {
 
 impl BeatSchedule {
     pub(super) fn new(hosts: &[IpAddr], services: u32, monitors: Vec<SocketAddr>) -> Self {
-        let service_identities: Vec<_> = (0..services)
-            .map(|number| identity(&service_name(number)))
-            .collect();
+        let service_identities: Vec<_> =
+            (0..services).map(|number| identity(&service_name(number))).collect();
         let sender = |service| {
             let host = hosts[(service / services) as usize];
             Sender {
@@ -275,11 +274,7 @@ impl BeatSchedule {
         let service = services[sender.service as usize % services.len()];
         let uptime = u64::from(seq).wrapping_mul(BEAT_INTERVAL.as_nanos() as u64);
         let beat = Message::beat(sender.host_identity, service, seq, place as u32 + 1, uptime);
-        Message {
-            health: HEALTH,
-            boot: sender.host_identity as u32 | 1,
-            ..beat.with_details()
-        }
+        Message { health: HEALTH, boot: sender.host_identity as u32 | 1, ..beat.with_details() }
     }
 
     /// Takes an answer to a heartbeat.

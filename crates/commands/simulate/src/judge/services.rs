@@ -38,11 +38,7 @@ impl ServiceTruth {
     /// Returns for each of so many hosts whether all its services send heartbeats at `now`, and are
     /// reported up.
     pub fn well_hosts(&self, hosts: u32, states: &[State], now: u64) -> Vec<bool> {
-        let are_up = |host| {
-            states[self.of(host)]
-                .iter()
-                .all(|&state| state == State::Up)
-        };
+        let are_up = |host| states[self.of(host)].iter().all(|&state| state == State::Up);
         let mut are_well: Vec<_> = (0..hosts).map(are_up).collect();
         for service in self.log.silent_since(now.saturating_sub(OVERDUE)) {
             let host = service / self.per_host;
@@ -68,21 +64,17 @@ impl ServiceTruth {
                 && latest < self.heard_since
                 && now >= latest.max(counts_from) + SESSION + GRACE
         };
-        self.of(host)
-            .find(is_delayed)
-            .map(|service| states[service])
+        self.of(host).find(is_delayed).map(|service| states[service])
     }
 
     /// Returns whether a service of a host may have been dead at some moment between two times.
     pub fn may_be_dead(&self, host: u32, between: [u64; 2]) -> bool {
-        self.of(host)
-            .any(|service| self.is_true(service, State::Dead, between))
+        self.of(host).any(|service| self.is_true(service, State::Dead, between))
     }
 
     /// Returns whether the monitor must have noticed so long a silence of a host's service.
     pub fn is_silent_for(&self, host: u32, silence: u64, now: u64) -> bool {
-        self.of(host)
-            .any(|service| self.noticed(service, now) >= silence)
+        self.of(host).any(|service| self.noticed(service, now) >= silence)
     }
 
     /// Returns the silence that the monitor must have noticed at `now`.

@@ -81,21 +81,14 @@ fn watch_stretched(
         if now >= settled {
             judge.settled = Some(settled);
         }
-        let mut scrape = Scrape {
-            between: [now, now],
-            ..Scrape::default()
-        };
+        let mut scrape = Scrape { between: [now, now], ..Scrape::default() };
         for number in 0..fleet.hosts {
             let slot = u64::from(number) * interval / u64::from(fleet.hosts);
             let (state, pings) = ideal(fleet, number, slot, interval, now.saturating_sub(lag));
             scrape.states.push(tell(number, state));
             scrape.pings.push(pings);
         }
-        let slowness = backlog.note(Progress {
-            at: now,
-            scheduled: now / stretch,
-            too_late: 0,
-        });
+        let slowness = backlog.note(Progress { at: now, scheduled: now / stretch, too_late: 0 });
         judge.look(fleet, &scrape, slowness);
     }
     judge
@@ -122,13 +115,9 @@ proptest! {
 fn missed_death_is_reported() {
     let fleet = fleet(1);
     let blind = watch(&fleet, SECOND, 0, |_, _| State::Up);
-    for role in [
-        HostRole::Dead,
-        HostRole::Outage,
-        HostRole::Flapping,
-        HostRole::Late,
-        HostRole::Lossy,
-    ] {
+    for role in
+        [HostRole::Dead, HostRole::Outage, HostRole::Flapping, HostRole::Late, HostRole::Lossy]
+    {
         // A short silence is over before its verdict is too old to be late.
         let lasts = matches!(role, HostRole::Dead | HostRole::Late);
         let verdicts = if lasts { &blind.wrong } else { &blind.late };
@@ -137,44 +126,32 @@ fn missed_death_is_reported() {
         assert!(found >= least, "{role:?}: {found}");
     }
     assert!(
-        blind
-            .wrong
-            .values()
-            .all(|wrong| wrong.held == State::Up && wrong.role != HostRole::Well)
+        blind.wrong.values().all(|wrong| wrong.held == State::Up && wrong.role != HostRole::Well)
     );
 }
 
 #[test]
 fn false_death_is_reported() {
     let fleet = fleet(1);
-    for held in [
-        State::Critical,
-        State::Dead,
-        State::Overloaded,
-        State::Pending,
-    ] {
+    for held in [State::Critical, State::Dead, State::Overloaded, State::Pending] {
         let judge = watch(&fleet, SECOND, 0, |number, state| {
-            if fleet.role(number) == HostRole::Well {
-                held
-            } else {
-                state
-            }
+            if fleet.role(number) == HostRole::Well { held } else { state }
         });
         assert_eq!(judge.wrong.len(), 50, "{held:?}");
-        assert!(
-            judge
-                .wrong
-                .values()
-                .all(|wrong| wrong.answered && wrong.held == held)
-        );
+        assert!(judge.wrong.values().all(|wrong| wrong.answered && wrong.held == held));
     }
 }
 
 #[test]
 fn unknown_host_is_no_false_verdict() {
-    let judge = watch(&fleet(1), SECOND, 0, |number, state| {
-        if number == 7 { State::Unknown } else { state }
-    });
+    let judge = watch(
+        &fleet(1),
+        SECOND,
+        0,
+        |number, state| {
+            if number == 7 { State::Unknown } else { state }
+        },
+    );
     assert!(judge.wrong.is_empty());
     assert_eq!(judge.unknown.keys().collect::<Vec<_>>(), [&7]);
 }
@@ -221,11 +198,7 @@ fn slow_machine_excuses_no_false_verdict() {
         (HostRole::Dead, State::Up, 10),
     ] {
         let tell = |number, state| {
-            if fleet.role(number) == role {
-                held
-            } else {
-                state
-            }
+            if fleet.role(number) == role { held } else { state }
         };
         let judge = watch_stretched(&fleet, SECOND, 0, 2, tell);
         assert_eq!(judge.wrong.len(), hosts, "{role:?}");
@@ -237,11 +210,7 @@ fn false_verdicts(role: HostRole, held: State, between: [u64; 2], slowness: Slow
     let (fleet, mut judge) = (fleet(1), Judge::new(rules()));
     judge.settled = Some(START);
     let state = |number| {
-        if fleet.role(number) == role {
-            held
-        } else {
-            State::Unknown
-        }
+        if fleet.role(number) == role { held } else { State::Unknown }
     };
     let scrape = Scrape {
         between: between.map(|second| START + second * SECOND),
@@ -263,10 +232,7 @@ fn verdict_may_stem_from_any_moment_of_a_slow_scrape() {
 #[test]
 fn late_hosts_may_be_critical_if_the_simulator_missed_their_timeouts() {
     let critical = |has_missed_timeouts| {
-        let slowness = Slowness {
-            delay: 0,
-            has_missed_timeouts,
-        };
+        let slowness = Slowness { delay: 0, has_missed_timeouts };
         false_verdicts(HostRole::Late, State::Critical, [20, 20], slowness)
     };
     assert_eq!([true, false].map(critical), [0, 10]);
@@ -280,11 +246,7 @@ fn watch_service(restart: Option<u64>, tell: impl Fn(u64) -> [State; 2]) -> Judg
 
 /// Works like [`watch_service`], but the restart lasts from one second to another.
 fn watch_service_with_start(start: Option<[u64; 2]>, tell: impl Fn(u64) -> [State; 2]) -> Judge {
-    let fleet = Simulation {
-        hosts: 1,
-        faulty: [0; 5],
-        ..fleet(1)
-    };
+    let fleet = Simulation { hosts: 1, faulty: [0; 5], ..fleet(1) };
     let mut judge = Judge::new(rules());
     judge.settled = Some(START);
     judge.services.per_host = 1;
@@ -332,19 +294,11 @@ fn errors(judge: &Judge) -> [usize; 3] {
 
 #[test]
 fn zombie_must_appear_when_its_session_ends() {
-    for (at, expected) in [
-        (10, [1, 0, 0]),
-        (34, [1, 0, 0]),
-        (35, [0, 0, 0]),
-        (38, [0, 1, 0]),
-        (u64::MAX, [1, 1, 0]),
-    ] {
+    for (at, expected) in
+        [(10, [1, 0, 0]), (34, [1, 0, 0]), (35, [0, 0, 0]), (38, [0, 1, 0]), (u64::MAX, [1, 1, 0])]
+    {
         let judge = watch_service(None, |second| {
-            let host = if second < at {
-                State::Up
-            } else {
-                State::Zombie
-            };
+            let host = if second < at { State::Up } else { State::Zombie };
             [host, zombie_in_time(second)[1]]
         });
         assert_eq!(errors(&judge), expected, "{at}");
@@ -402,10 +356,7 @@ fn verdict_that_a_slow_start_delays_is_late() {
 
 #[test]
 fn run_goes_on_until_a_missing_zombie_is_late() {
-    let plan = ServicePlan {
-        per_host: 1,
-        zombies: 1,
-    };
+    let plan = ServicePlan { per_host: 1, zombies: 1 };
     let mut judge = watch_service(None, |_| [State::Up; 2]);
     // The last heartbeat has left at second 20.
     let settled = START + 20 * SECOND;

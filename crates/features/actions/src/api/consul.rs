@@ -129,10 +129,7 @@ async fn checks(
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         for (host, target) in overview.fleet.iter() {
             let group = overview.fleet.class_of(target).group;
-            groups
-                .entry(group)
-                .or_default()
-                .extend(overview.target(host));
+            groups.entry(group).or_default().extend(overview.target(host));
         }
         let checks = groups.into_values().flat_map(with_status);
         let checks = checks.filter(|(_, status)| wanted == "any" || wanted == *status);
@@ -161,11 +158,7 @@ fn with_status(
     let failing = group.iter().filter(|reading| status(reading).1 != PASSING);
     let all_pass = failing.count() > ActionLimits::default().limit(group.len());
     group.into_iter().map(move |reading| {
-        let status = if all_pass {
-            PASSING
-        } else {
-            status(&reading).1
-        };
+        let status = if all_pass { PASSING } else { status(&reading).1 };
         (reading, status)
     })
 }
@@ -268,14 +261,7 @@ impl Instance {
     }
 
     fn health_entry(&self, reading: &SubjectReading<'_>, status: &str) -> Value {
-        let Self {
-            id,
-            node,
-            service,
-            address,
-            port,
-            labels,
-        } = self;
+        let Self { id, node, service, address, port, labels } = self;
         json!({
             "Node": {"ID": "", "Node": node, "Address": address, "Datacenter": DATA_CENTRE, "TaggedAddresses": {}, "Meta": {}},
             "Service": {"ID": id, "Service": service, "Tags": [], "Address": address, "Port": port, "Meta": labels},
@@ -335,9 +321,7 @@ async fn wait_for_change(catalog: &Catalog, query: &Parameters, concerns: impl F
     if known != Some(catalog.index()) {
         return;
     }
-    let wait = query
-        .get("wait")
-        .and_then(|wait| duration::parse(wait).ok());
+    let wait = query.get("wait").and_then(|wait| duration::parse(wait).ok());
     let change = async {
         let mut polls = interval(FLEET_INTERVAL);
         while catalog.generation() == generation {

@@ -17,16 +17,9 @@ use crate::orders::storage::save_hold;
 
 /// Returns the path that `PUT` holds all actions with, and `DELETE` ends that. A browser lets no page of another site use these.
 pub fn router(folder: PathBuf, maintenance: Arc<Maintenance>) -> Router {
-    let control = HoldControl {
-        folder: folder.into(),
-        maintenance,
-        writing: Arc::default(),
-    };
+    let control = HoldControl { folder: folder.into(), maintenance, writing: Arc::default() };
     Router::new()
-        .route(
-            "/api/v1/actions/hold",
-            put(hold_actions).delete(resume_actions),
-        )
+        .route("/api/v1/actions/hold", put(hold_actions).delete(resume_actions))
         .layer(map_response(as_problem))
         .with_state(control)
 }
@@ -62,11 +55,7 @@ impl HoldControl {
             threads::run(write).await.flatten()
         };
         let written = timeout(DISK_TIMEOUT, written).await;
-        let said = if is_held {
-            "all actions are held"
-        } else {
-            "actions go on"
-        };
+        let said = if is_held { "all actions are held" } else { "actions go on" };
         match written.map_err(io::Error::from).flatten() {
             Ok(()) => format!("{said}\n"),
             Err(error) => format!(

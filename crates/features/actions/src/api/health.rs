@@ -46,27 +46,16 @@ async fn health(
     Path([group, target]): Path<[String; 2]>,
 ) -> Response {
     let name = format!("{group}/{target}");
-    let id = TargetId {
-        group: group.into(),
-        target: target.into(),
-    };
+    let id = TargetId { group: group.into(), target: target.into() };
     let overview = live.overview();
     let id = overview.fleet.canonical_id(id);
-    respond(
-        &overview,
-        overview.find(&Subject::Target(id)).as_ref(),
-        &name,
-    )
+    respond(&overview, overview.find(&Subject::Target(id)).as_ref(), &name)
 }
 
 /// Returns the response for a target, which may not exist.
 fn respond(overview: &Overview<'_>, found: Option<&SubjectReading<'_>>, name: &str) -> Response {
     let Some(reading) = found else {
-        let unread = overview
-            .fleet
-            .unread
-            .first()
-            .map(|list| format!("; {list}"));
+        let unread = overview.fleet.unread.first().map(|list| format!("; {list}"));
         let text = format!("no such target: {name}{}\n", unread.unwrap_or_default());
         return (StatusCode::NOT_FOUND, text).into_response();
     };

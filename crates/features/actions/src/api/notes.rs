@@ -32,10 +32,9 @@ impl Extension for ActionNotes {
 
     fn add_to_monitor(&self, fields: &mut Map<String, Value>) {
         let notes = self.0.load();
-        for (name, notes) in [
-            ("actions_limited", &notes.limited),
-            ("actions_failing", &notes.failing),
-        ] {
+        for (name, notes) in
+            [("actions_limited", &notes.limited), ("actions_failing", &notes.failing)]
+        {
             if !notes.is_empty() {
                 fields.insert(name.to_owned(), notes.as_slice().into());
             }

@@ -26,11 +26,7 @@ pub struct Receipts {
 
 impl Receipts {
     pub fn new(orders: Arc<SharedOrders>, maintenance: Arc<Maintenance>) -> Self {
-        Self {
-            rules: ArcSwap::default(),
-            orders,
-            maintenance,
-        }
+        Self { rules: ArcSwap::default(), orders, maintenance }
     }
 
     pub fn set_rules(&self, rules: ActionRules) {
@@ -42,17 +38,12 @@ impl Receipts {
         let (Trigger::Incidents(severities), false) = (&rule.trigger, rule.dry_run) else {
             return None;
         };
-        let id = self
-            .orders
-            .continued
-            .origin(&rule.name, &incident.headline.id);
+        let id = self.orders.continued.origin(&rule.name, &incident.headline.id);
         let state = match self.orders.get(&rule.name, subject(&id)) {
             Some(orders) if orders.newest.action == ActionPhase::Start => state_of_start(&orders),
             // Another monitor has seen the end first.
             Some(orders) if orders.is_final() => return None,
-            _ => rule
-                .covers(severities, incident)
-                .then_some(DeliveryState::Pending)?,
+            _ => rule.covers(severities, incident).then_some(DeliveryState::Pending)?,
         };
         let is_held = state == DeliveryState::Pending && self.maintenance.hold().is_held;
         Some(if is_held { DeliveryState::Held } else { state })
@@ -60,14 +51,10 @@ impl Receipts {
 }
 
 fn state_of_start(orders: &TargetOrders) -> DeliveryState {
-    let mut queued = orders
-        .waiting
-        .iter()
-        .filter_map(|one| one.incident.as_ref());
+    let mut queued = orders.waiting.iter().filter_map(|one| one.incident.as_ref());
     // Not all orders name a receiver. Those of commands never do.
-    let is_accepted = orders
-        .accepted_by
-        .map_or_else(|| queued.all(|notice| notice.update), ReceiverId::is_real);
+    let is_accepted =
+        orders.accepted_by.map_or_else(|| queued.all(|notice| notice.update), ReceiverId::is_real);
     if is_accepted {
         DeliveryState::Delivered
     } else if orders.has_failed || orders.waiting.is_empty() {
@@ -80,10 +67,7 @@ fn state_of_start(orders: &TargetOrders) -> DeliveryState {
 impl Extension for Receipts {
     fn deliveries(&self, incident: &Incident) -> Vec<Delivery> {
         let delivery = |rule: &Arc<ActionRule>| {
-            Some(Delivery {
-                state: self.state(rule, incident)?,
-                rule: rule.name.to_string(),
-            })
+            Some(Delivery { state: self.state(rule, incident)?, rule: rule.name.to_string() })
         };
         self.rules.load().iter().filter_map(delivery).collect()
     }
@@ -119,20 +103,13 @@ mod tests {
             }
             let receipts = Receipts::new(Arc::default(), Arc::default());
             receipts.set_rules([ActionRule::pager("page").into()].into());
-            Self {
-                orders,
-                receipts,
-                now,
-            }
+            Self { orders, receipts, now }
         }
 
         fn state(&mut self) -> DeliveryState {
             self.now = self.now + std::time::Duration::from_hours(1);
             for orders in self.orders.take_changes() {
-                self.receipts.orders.merge(TargetOrders {
-                    at: self.now.0,
-                    ..orders
-                });
+                self.receipts.orders.merge(TargetOrders { at: self.now.0, ..orders });
             }
             self.receipts.deliveries(&incident("a"))[0].state
         }
@@ -145,14 +122,8 @@ mod tests {
         }
 
         fn attempt(&mut self, result: Result<(), FailureKind>) -> DeliveryState {
-            assert_eq!(
-                self.orders
-                    .start_messages(1, |_| true, None, self.now)
-                    .len(),
-                1
-            );
-            self.orders
-                .finish(&subject("a"), result, None, 0.0, self.now);
+            assert_eq!(self.orders.start_messages(1, |_| true, None, self.now).len(), 1);
+            self.orders.finish(&subject("a"), result, None, 0.0, self.now);
             self.state()
         }
     }
@@ -171,10 +142,9 @@ mod tests {
 
     #[test]
     fn gateway_error_fails_a_page_but_throttling_does_not() {
-        for (failure, expected) in [
-            (FailureKind::Gateway, Failed),
-            (FailureKind::Throttled(None), Pending),
-        ] {
+        for (failure, expected) in
+            [(FailureKind::Gateway, Failed), (FailureKind::Throttled(None), Pending)]
+        {
             let mut trial = Trial::new(WEBHOOK);
             trial.queue(false);
             assert_eq!(trial.attempt(Err(failure)), expected);
@@ -192,10 +162,7 @@ mod tests {
     fn refused_page_has_failed() {
         let mut trial = Trial::new(WEBHOOK);
         trial.queue(false);
-        assert_eq!(
-            trial.attempt(Err(DeliveryError::refused("400").kind)),
-            Failed
-        );
+        assert_eq!(trial.attempt(Err(DeliveryError::refused("400").kind)), Failed);
     }
 
     #[test]
@@ -222,16 +189,10 @@ mod tests {
             change(&mut rule);
             Trial::new(WEBHOOK).receipts.state(&rule, &incident("a"))
         };
-        assert_eq!(
-            state(|rule| rule.scope.groups = vec!["web".into()]),
-            Some(Pending)
-        );
+        assert_eq!(state(|rule| rule.scope.groups = vec!["web".into()]), Some(Pending));
         assert_eq!(state(|rule| rule.scope.groups = vec!["db".into()]), None);
         assert_eq!(state(|rule| rule.dry_run = true), None);
         assert_eq!(state(|rule| rule.trigger = Trigger::Verdicts), None);
-        assert_eq!(
-            state(|rule| rule.trigger = Trigger::Incidents(vec![Severity::Warning])),
-            None
-        );
+        assert_eq!(state(|rule| rule.trigger = Trigger::Incidents(vec![Severity::Warning])), None);
     }
 }

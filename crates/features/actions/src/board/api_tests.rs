@@ -19,10 +19,7 @@ fn publish(live: &Live, target: &str, from: verdict::State, to: verdict::State) 
         sequence: 0,
         at: Moment(0),
         time: 1_767_225_600_000_000_000,
-        subject: Subject::Target(TargetId {
-            group: "web".into(),
-            target: target.into(),
-        }),
+        subject: Subject::Target(TargetId { group: "web".into(), target: target.into() }),
         labels: Default::default(),
         from: Some(from),
         to: Some(to),
@@ -47,10 +44,7 @@ fn actions_are_listed_only_on_request_and_no_page_size_loses_one() {
         board.log.add(ActionRecord {
             id,
             time: 1_767_225_600_000_u64.saturating_add_signed(offset),
-            target: TargetId {
-                group: group.into(),
-                target: "a".into(),
-            },
+            target: TargetId { group: group.into(), target: "a".into() },
             service: None,
             deciding_services: [].into(),
             rule: format!("r{id}").into(),

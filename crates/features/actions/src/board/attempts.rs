@@ -67,8 +67,7 @@ impl<'a> Attempts<'a> {
             let drains = all.iter().filter(|attempts| attempts.has_drained());
             let hosts = drains.flat_map(|attempts| attempts.hosts.iter().copied());
             all[latest].hosts = hosts.collect();
-            all.extract_if(..latest, |attempts| attempts.has_drained())
-                .for_each(drop);
+            all.extract_if(..latest, |attempts| attempts.has_drained()).for_each(drop);
         }
         all
     }
@@ -177,10 +176,7 @@ impl<'a> Attempts<'a> {
         if self.first.method == ActionMethod::Drain {
             let drained = self.drained();
             let done = format!("{} drained", count_hosts(drained));
-            let failed = format!(
-                "rule {rule} failed{}{details}",
-                on_hosts(self.failing.len())
-            );
+            let failed = format!("rule {rule} failed{}{details}", on_hosts(self.failing.len()));
             return match (drained, self.has_failed()) {
                 (_, false) => done.trim_start().to_owned(),
                 (0, true) => failed,
@@ -196,10 +192,7 @@ impl<'a> Attempts<'a> {
                     format!("the agent's restart of {service} failed {runs}"),
                 )
             }
-            _ => (
-                format!("rule {rule} ran {runs}"),
-                format!("rule {rule} failed {runs}"),
-            ),
+            _ => (format!("rule {rule} ran {runs}"), format!("rule {rule} failed {runs}")),
         };
         match self.failures {
             0 => done + &details,

@@ -84,9 +84,8 @@ impl<'a> Drains<'a> {
         let mut by_rule = BTreeMap::<_, (HashSet<_>, &ActionRecord)>::new();
         for (&(host, (rule, _)), &(_, state)) in &self.0 {
             if let DrainState::Stuck(failure) = state {
-                let (stuck, last) = by_rule
-                    .entry(rule)
-                    .or_insert_with(|| (HashSet::new(), failure));
+                let (stuck, last) =
+                    by_rule.entry(rule).or_insert_with(|| (HashSet::new(), failure));
                 stuck.insert(host);
                 if failure.time > last.time {
                     *last = failure;
@@ -94,17 +93,11 @@ impl<'a> Drains<'a> {
             }
         }
         let texts = by_rule.into_iter().map(|(rule, (stuck, last))| {
-            let object = if has_several_hosts {
-                hosts(stuck.len() as u32)
-            } else {
-                "the host".to_owned()
-            };
+            let object =
+                if has_several_hosts { hosts(stuck.len() as u32) } else { "the host".to_owned() };
             let error = last.error.as_ref().map(|error| format!(" ({error})"));
             let error = error.unwrap_or_default();
-            (
-                last.time,
-                format!("rule {rule} failed to return {object} to service{error}"),
-            )
+            (last.time, format!("rule {rule} failed to return {object} to service{error}"))
         });
         texts.collect()
     }
@@ -134,9 +127,5 @@ pub(super) fn peak(records: &[Arc<ActionRecord>]) -> usize {
 
 /// Says that no host is drained any more.
 pub(super) const fn ended_text(has_several_hosts: bool) -> &'static str {
-    if has_several_hosts {
-        "all drains were lifted"
-    } else {
-        "the drain was lifted"
-    }
+    if has_several_hosts { "all drains were lifted" } else { "the drain was lifted" }
 }

@@ -65,13 +65,7 @@ impl RuleEffects {
         method: ActionMethod,
         subjects: Vec<(Subject, Option<RuleLimit>)>,
     ) -> Self {
-        Self {
-            rule,
-            method,
-            subjects,
-            by_target: OnceLock::new(),
-            drained: FleetCache::default(),
-        }
+        Self { rule, method, subjects, by_target: OnceLock::new(), drained: FleetCache::default() }
     }
 
     /// Returns the effects while the rule is suspended, and so no limit applies.
@@ -104,9 +98,7 @@ impl RuleEffects {
         let mut records = log.of_target(subject.target());
         records.retain(|record| self.is_about(subject, record));
         let last = runs(&records).next_back().unwrap_or_default();
-        let current = last
-            .rsplit(|record| record.step == ActionStep::Ended)
-            .next();
+        let current = last.rsplit(|record| record.step == ActionStep::Ended).next();
         current.unwrap_or_default().to_vec()
     }
 
@@ -156,11 +148,7 @@ fn effect_of(attempts: &Attempts<'_>) -> ActionEffect {
     ActionEffect {
         rule: attempts.first.rule.to_string(),
         service: attempts.first.service.clone(),
-        effect: if attempts.has_failed() {
-            EffectKind::Failed
-        } else {
-            EffectKind::Active
-        },
+        effect: if attempts.has_failed() { EffectKind::Failed } else { EffectKind::Active },
         text: attempts.text(HostCount::Omitted, MAX_EXACT),
         since: None,
         last: Some(rfc3339(attempts.last)),
@@ -203,9 +191,7 @@ impl ActionBoard {
     pub(super) fn limit_on(&self, record: &ActionRecord) -> Option<RuleLimit> {
         self.effects.load().iter().find_map(|rule| {
             let mut entries = rule.of_target(&record.target);
-            entries
-                .find(|(subject, _)| rule.is_about(subject, record))?
-                .1
+            entries.find(|(subject, _)| rule.is_about(subject, record))?.1
         })
     }
 
@@ -227,8 +213,7 @@ impl ActionBoard {
             });
             let has_worked = |position: usize| {
                 let run = rule.current_run(&rule.subjects[position].0, &self.log);
-                run.last()
-                    .is_none_or(|last| last.step != ActionStep::Failed)
+                run.last().is_none_or(|last| last.step != ActionStep::Failed)
             };
             let drained = active.iter();
             let drained =

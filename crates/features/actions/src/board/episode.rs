@@ -54,10 +54,7 @@ fn services_of(run: &[Arc<ActionRecord>]) -> impl Iterator<Item = &str> {
     // Any step may come from a monitor that does not record the deciding services.
     let mut deciding = run.iter().map(|record| &*record.deciding_services);
     let deciding = deciding.find(|services| !services.is_empty());
-    let deciding = deciding
-        .unwrap_or_default()
-        .iter()
-        .map(|service| &**service);
+    let deciding = deciding.unwrap_or_default().iter().map(|service| &**service);
     run[0].service.as_deref().into_iter().chain(deciding)
 }
 
@@ -77,10 +74,7 @@ fn is_related(run: &[Arc<ActionRecord>], incident: &Incident) -> bool {
     }
     // A host takes all its services down. One that had failed before has its own incident, unless
     // its failure is all that is known of the host.
-    let looping = incident
-        .crash_loop
-        .as_ref()
-        .map(|crashes| &*crashes.service);
+    let looping = incident.crash_loop.as_ref().map(|crashes| &*crashes.service);
     let blamed = looping.or(incident.check.as_ref().map(|check| &*check.service));
     let is_named = services.any(|service| Some(service) == blamed);
     if headline.kind == IncidentKind::Flapping && looping.is_some() {

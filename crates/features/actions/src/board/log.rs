@@ -85,8 +85,7 @@ impl ActionLog {
     pub fn numbered(&self) -> Vec<(u64, Arc<ActionRecord>)> {
         let records = self.records();
         let all = records.arrivals.iter();
-        all.map(|(&number, record)| (number, record.clone()))
-            .collect()
+        all.map(|(&number, record)| (number, record.clone())).collect()
     }
 
     /// Follows the number of the newest arrival.
@@ -114,9 +113,7 @@ impl ActionLog {
         }
         let records = self.records();
         let found = records.by_time.range(range);
-        found
-            .map(|(&position, record)| (position, record.clone()))
-            .collect()
+        found.map(|(&position, record)| (position, record.clone())).collect()
     }
 
     /// Returns the records of a host and its services, or of an incident, oldest first.
@@ -177,10 +174,7 @@ fn is_same_drain(known: &[(u64, Arc<ActionRecord>)], new: &ActionRecord) -> bool
     let is_related = |(_, record): &&(u64, Arc<ActionRecord>)| record.is_of_same_action(new);
     let (before, after) =
         known.split_at(known.partition_point(|(_, record)| record.time <= new.time));
-    let neighbours = [
-        before.iter().rfind(is_related),
-        after.iter().find(is_related),
-    ];
+    let neighbours = [before.iter().rfind(is_related), after.iter().find(is_related)];
     neighbours
         .into_iter()
         .flatten()

@@ -26,10 +26,7 @@ use super::{
 const SINCE: u64 = 1_798_000_000_000;
 
 fn host(name: &str) -> TargetId {
-    TargetId {
-        group: "web".into(),
-        target: name.into(),
-    }
+    TargetId { group: "web".into(), target: name.into() }
 }
 
 fn record(name: &str, second: i64, method: ActionMethod, step: ActionStep) -> ActionRecord {
@@ -95,11 +92,7 @@ fn page_says_what_was_tried_for_its_host() {
     let cases: [(&[_], _); 11] = [
         (&[(1, Drain, Started)], "drained at 04:26:41"),
         (
-            &[
-                (1, Drain, Started),
-                (60, Command, Started),
-                (180, Command, Repeated),
-            ],
+            &[(1, Drain, Started), (60, Command, Started), (180, Command, Repeated)],
             "drained; rule restart ran twice, last at 04:29:40",
         ),
         (
@@ -107,35 +100,17 @@ fn page_says_what_was_tried_for_its_host() {
             "rule restart failed once (exit 255) at 04:27:40",
         ),
         (
-            &[
-                (60, Command, Started),
-                (61, Command, Failed),
-                (62, Command, Repeated),
-            ],
+            &[(60, Command, Started), (61, Command, Failed), (62, Command, Repeated)],
             "rule restart ran twice and failed once (exit 255), last at 04:27:42",
         ),
         (
-            &[
-                (60, Command, Started),
-                (70, Command, Ended),
-                (71, Command, Failed),
-            ],
+            &[(60, Command, Started), (70, Command, Ended), (71, Command, Failed)],
             "rule restart ran once at 04:27:40",
         ),
+        (&[(1, Drain, Started), (2, Drain, Failed)], "rule drain failed (exit 255) at 04:26:41"),
+        (&[(1, Drain, Started), (2, Drain, Failed), (5, Drain, Started)], "drained at 04:26:45"),
         (
-            &[(1, Drain, Started), (2, Drain, Failed)],
-            "rule drain failed (exit 255) at 04:26:41",
-        ),
-        (
-            &[(1, Drain, Started), (2, Drain, Failed), (5, Drain, Started)],
-            "drained at 04:26:45",
-        ),
-        (
-            &[
-                (-5, AgentRestart, Started),
-                (-4, AgentRestart, Ended),
-                (60, AgentRestart, Started),
-            ],
+            &[(-5, AgentRestart, Started), (-4, AgentRestart, Ended), (60, AgentRestart, Started)],
             "the agent restarted app twice, last at 04:27:40",
         ),
         (
@@ -155,14 +130,7 @@ fn page_says_what_was_tried_for_its_host() {
             "rule restart ran twice, last at 04:23:20",
         ),
         // These belong to an earlier outage.
-        (
-            &[
-                (-600, AgentRestart, Started),
-                (-500, Command, Started),
-                (-490, Command, Ended),
-            ],
-            "",
-        ),
+        (&[(-600, AgentRestart, Started), (-500, Command, Started), (-490, Command, Ended)], ""),
     ];
     for (steps, expected) in cases {
         let outage = of_service("app", outage_of(&["a"]));
@@ -176,17 +144,9 @@ fn incident_has_only_the_actions_of_its_time_and_its_service() {
     let board = board(&[(1, AgentRestart, Started), (100, Command, Started)]);
     let mut incident = outage_of(&["a"]);
     incident.headline.ended = Some(SINCE + 50_000);
-    assert_eq!(
-        board
-            .timeline(&incident, &Incidents::default(), &Fleet::default())
-            .len(),
-        1
-    );
+    assert_eq!(board.timeline(&incident, &Incidents::default(), &Fleet::default()).len(), 1);
     incident.headline.service = Some("logs".into());
-    assert_eq!(
-        board.timeline(&incident, &Incidents::default(), &Fleet::default()),
-        []
-    );
+    assert_eq!(board.timeline(&incident, &Incidents::default(), &Fleet::default()), []);
 }
 
 #[test]
@@ -231,12 +191,8 @@ fn host_whose_drain_has_failed_does_not_count_as_drained() {
         "1 host drained, but rule drain failed on 1 host (exit 255) at 04:26:43"
     );
     drains(&board, &["a", "b"]);
-    let targets = ["a", "b"].map(|name| {
-        Some(Target {
-            name: Name::Given(name.into()),
-            ..Target::default()
-        })
-    });
+    let targets =
+        ["a", "b"].map(|name| Some(Target { name: Name::Given(name.into()), ..Target::default() }));
     let fleet = Arc::new(Fleet::of_group("web", targets.into()));
     assert_eq!(board.drained(&fleet, |_| true), [TargetIndex(1)]);
 }
@@ -245,19 +201,13 @@ fn host_whose_drain_has_failed_does_not_count_as_drained() {
 fn page_mentions_the_drains_of_several_rules_once() {
     let board = board(&[(1, Drain, Started)]);
     let add = |name: &str, second: i64, rule: &str, step: ActionStep| {
-        board.log.add(ActionRecord {
-            rule: rule.into(),
-            ..record(name, second, Drain, step)
-        });
+        board.log.add(ActionRecord { rule: rule.into(), ..record(name, second, Drain, step) });
     };
     add("a", 2, "dns", Started);
     assert_eq!(tried(&board, &outage_of(&["a"])), "drained at 04:26:42");
     add("b", 3, "other-group", Started);
     add("a", 4, "nginx", Started);
-    assert_eq!(
-        tried(&board, &outage_of(&["a", "b"])),
-        "2 hosts drained at 04:26:44"
-    );
+    assert_eq!(tried(&board, &outage_of(&["a", "b"])), "2 hosts drained at 04:26:44");
     add("a", 5, "nginx", Failed);
     assert_eq!(
         tried(&board, &outage_of(&["a"])),
@@ -271,10 +221,7 @@ fn page_for_a_group_has_its_hosts_and_a_mild_incident_claims_nothing() {
     assert_eq!(tried(&board, &incident), "");
     incident.headline.scope = IncidentScope::label("group", "web");
     (incident.headline.rule, incident.headline.total) = (Rule::NoneUp, 0);
-    assert_eq!(
-        tried(&board, &incident),
-        "rule restart ran once on 1 host at 04:27:40"
-    );
+    assert_eq!(tried(&board, &incident), "rule restart ran once on 1 host at 04:27:40");
     let mut lossy = outage_of(&["a"]);
     lossy.headline.kind = IncidentKind::Loss;
     assert_eq!(tried(&board, &lossy), "");
@@ -313,9 +260,7 @@ fn hosts_of_a_large_incident_are_counted_and_share_rows() {
         tried(&board, &incident),
         "5 hosts drained; rule restart ran 3 times on 1 host, last at 04:27:42"
     );
-    let rows = board
-        .timeline(&incident, &Incidents::default(), &Fleet::default())
-        .into_iter();
+    let rows = board.timeline(&incident, &Incidents::default(), &Fleet::default()).into_iter();
     assert_eq!(
         rows.map(|row| row.text).collect::<Vec<_>>(),
         [
@@ -336,17 +281,10 @@ fn timeline_names_the_group_of_an_ambiguous_host() {
     let fleet = Fleet {
         groups: vec![Group::named("staging")],
         classes: vec![Class::default()],
-        targets: vec![Some(Target {
-            name: Name::Given("a".into()),
-            ..Target::default()
-        })]
-        .into(),
+        targets: vec![Some(Target { name: Name::Given("a".into()), ..Target::default() })].into(),
         ..Fleet::default()
     };
-    let incident = Incident {
-        peak: 2,
-        ..outage_of(&["a", "b"])
-    };
+    let incident = Incident { peak: 2, ..outage_of(&["a", "b"]) };
     let rows = board.timeline(&incident, &Incidents::default(), &fleet);
     assert_eq!(
         rows.iter().map(|row| &row.text).collect::<Vec<_>>(),

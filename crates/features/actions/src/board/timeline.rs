@@ -71,10 +71,8 @@ impl ActionBoard {
         fleet: &Fleet,
     ) -> Vec<IncidentAction> {
         let headline = &incident.headline;
-        let mut records = self.log.of_target(&TargetId {
-            group: "".into(),
-            target: headline.id.as_str().into(),
-        });
+        let mut records =
+            self.log.of_target(&TargetId { group: "".into(), target: headline.id.as_str().into() });
         if headline.is_of_hosts() || headline.short_group().is_some() {
             records.extend(self.of_members(incident, others));
             records.sort_by_key(|record| record.time);
@@ -87,10 +85,7 @@ impl ActionBoard {
             let mut recent = recent.take_while(|row| record.time - row.first.time < JOINED_WITHIN);
             match recent.find(|row| is_large && row.may_join(record)) {
                 Some(row) => row.hosts.push(&record.target),
-                None => rows.push(TimelineRow {
-                    first: record,
-                    hosts: vec![&record.target],
-                }),
+                None => rows.push(TimelineRow { first: record, hosts: vec![&record.target] }),
             }
         }
         let newest = rows.drain(rows.len().saturating_sub(MAX_ROWS)..);

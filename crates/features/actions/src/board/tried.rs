@@ -67,26 +67,15 @@ impl ActionBoard {
             let text = drains::ended_text(has_several_hosts(incident));
             // The limit applies now. No record says whether it also ended the drains.
             let limit = (ends.iter()).find_map(|end| Some(self.limit_on(end)?.text(&end.rule)));
-            (
-                time,
-                limit.map_or_else(|| text.to_owned(), |limit| format!("{limit}; {text}")),
-            )
+            (time, limit.map_or_else(|| text.to_owned(), |limit| format!("{limit}; {text}")))
         });
-        let returns = ended
-            .into_iter()
-            .chain(drains.failed_returns(has_several_hosts(incident)));
-        let mut parts: Vec<_> = parts
-            .chain(returns.map(|(time, text)| (time, 1, text)))
-            .collect();
+        let returns = ended.into_iter().chain(drains.failed_returns(has_several_hosts(incident)));
+        let mut parts: Vec<_> = parts.chain(returns.map(|(time, text)| (time, 1, text))).collect();
         parts.sort_by_key(|&(last, ..)| last);
         let &(last, runs, _) = parts.last()?;
         let texts: Vec<_> = parts.into_iter().map(|(.., text)| text).collect();
         Some(TriedSummary {
-            tried: TriedActions {
-                text: texts.join("; "),
-                last: rfc3339(last),
-                repeated: runs > 1,
-            },
+            tried: TriedActions { text: texts.join("; "), last: rfc3339(last), repeated: runs > 1 },
             last,
             runs,
         })

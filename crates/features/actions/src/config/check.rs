@@ -34,20 +34,14 @@ impl fmt::Display for ActionReport<'_> {
         let mut warnings = String::new();
         for rule in self.rules.iter() {
             let coverage = RuleCoverage::of(rule, self.fleet);
-            let limits = coverage
-                .groups
-                .values()
-                .map(|group| rule.limits.limit(group.members));
+            let limits = coverage.groups.values().map(|group| rule.limits.limit(group.members));
             let states: Vec<_> = rule.states.iter().map(|state| state.name()).collect();
             let (on, at_most) = match &rule.trigger {
                 Trigger::Verdicts => (states.join(", "), limits.sum::<usize>().to_string()),
                 Trigger::Incidents(severities) => {
                     let severities: Vec<_> =
                         severities.iter().map(|severity| severity.name()).collect();
-                    (
-                        format!("{} incidents", severities.join(", ")),
-                        "-".to_owned(),
-                    )
+                    (format!("{} incidents", severities.join(", ")), "-".to_owned())
                 }
             };
             rows.push([
@@ -115,22 +109,14 @@ impl ActionReport<'_> {
 
     /// Returns how many targets or services there are, with the first names.
     fn covered(&self, coverage: &RuleCoverage) -> String {
-        let targets = coverage
-            .targets
-            .iter()
-            .filter_map(|&index| self.fleet.target(index));
-        let services = coverage
-            .services
-            .iter()
-            .filter_map(|&index| self.fleet.service(index));
+        let targets = coverage.targets.iter().filter_map(|&index| self.fleet.target(index));
+        let services = coverage.services.iter().filter_map(|&index| self.fleet.service(index));
         let shown = |target| self.fleet.shown(self.fleet.id_of(target));
         let services = services.filter_map(|service| {
             let target = self.fleet.host_of(service)?;
             Some(format!("{} {}", shown(target), service.name))
         });
-        let names = targets
-            .map(|target| shown(target).to_string())
-            .chain(services);
+        let names = targets.map(|target| shown(target).to_string()).chain(services);
         let count = coverage.targets.len() + coverage.services.len();
         let mut names: Vec<_> = names.take(NAMED).collect();
         if count > NAMED {

@@ -38,18 +38,9 @@ keys!(CommandKeys: start, end, timeout, show_output);
 
 /// The built-in templates.
 const TEMPLATES: [(&str, &str); 3] = [
-    (
-        "nginx",
-        include_str!("../../../../../deploy/templates/nginx.conf.j2"),
-    ),
-    (
-        "envoy",
-        include_str!("../../../../../deploy/templates/envoy.yaml.j2"),
-    ),
-    (
-        "prometheus",
-        include_str!("../../../../../deploy/templates/prometheus.json.j2"),
-    ),
+    ("nginx", include_str!("../../../../../deploy/templates/nginx.conf.j2")),
+    ("envoy", include_str!("../../../../../deploy/templates/envoy.yaml.j2")),
+    ("prometheus", include_str!("../../../../../deploy/templates/prometheus.json.j2")),
 ];
 
 /// How long programs may run.
@@ -70,10 +61,7 @@ const SERVER: &str = "{{ group }}/{{ target }}";
 pub(super) fn read(rule: &Field<'_>) -> Option<Action> {
     let mut given = KINDS.iter().filter(|(key, _)| rule.key(key).is_given());
     let Some(&(kind, read)) = given.next() else {
-        return rule.refuse(format!(
-            "missing; an action needs one of {}",
-            keys().join(", ")
-        ));
+        return rule.refuse(format!("missing; an action needs one of {}", keys().join(", ")));
     };
     if let Some((other, _)) = given.next() {
         let what = format!("there is {kind} already; write an action of its own for {other}");
@@ -86,10 +74,7 @@ fn read_agent_check(field: &Field<'_>) -> Option<Action> {
     let keys = AgentCheckKeys::read(field)?;
     let advice = "write the address that HAProxy connects to";
     Some(Action::AgentCheck(AgentCheck {
-        overloaded_weight: keys
-            .overloaded_weight
-            .percent(0)
-            .unwrap_or(OVERLOADED_WEIGHT),
+        overloaded_weight: keys.overloaded_weight.percent(0).unwrap_or(OVERLOADED_WEIGHT),
         listen: read_listen(&keys.listen, advice, field)?,
     }))
 }
@@ -105,18 +90,11 @@ fn read_dns(field: &Field<'_>) -> Option<Action> {
         return keys.zone.at(field.place).refuse(what);
     };
     zone.set_fqdn(true);
-    Some(Action::Dns(DnsZone {
-        listen: listen?,
-        zone,
-        ttl,
-    }))
+    Some(Action::Dns(DnsZone { listen: listen?, zone, ttl }))
 }
 
 fn read_listen(field: &Field<'_>, advice: &str, action: &Field<'_>) -> Option<SocketAddr> {
-    field
-        .required(advice)?
-        .at(action.place)
-        .socket_address("127.0.0.1:9864")
+    field.required(advice)?.at(action.place).socket_address("127.0.0.1:9864")
 }
 
 fn read_haproxy(field: &Field<'_>) -> Option<Action> {
@@ -131,10 +109,7 @@ fn read_haproxy(field: &Field<'_>) -> Option<Action> {
         let what = format!("invalid socket {socket:?}: expected an absolute path or HOST:PORT");
         keys.socket.at(field.place).report(what);
     }
-    Some(Action::Haproxy(Haproxy {
-        socket: socket.into(),
-        server: server?,
-    }))
+    Some(Action::Haproxy(Haproxy { socket: socket.into(), server: server? }))
 }
 
 fn read_file(field: &Field<'_>) -> Option<Action> {
@@ -165,9 +140,9 @@ fn read_template(field: &Field<'_>) -> Option<Template> {
     }
     match system::text::read(&field.folder.join(name), MAX_TEMPLATE_BYTES) {
         Ok(source) => field.accept(Template::parse(&source)),
-        Err(error) => field.refuse(format!(
-            "cannot read {name}: {error}; there are also {choices}"
-        )),
+        Err(error) => {
+            field.refuse(format!("cannot read {name}: {error}; there are also {choices}"))
+        }
     }
 }
 

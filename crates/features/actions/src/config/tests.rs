@@ -41,88 +41,31 @@ fn every_mistake_is_reported() {
         ("name: a", "an action needs one of agent_check"),
         (agent, "an action needs a name"),
         (&format!("name: a/b, {agent}"), "invalid name"),
-        (
-            &format!("name: a, {agent}, groups: [wbe]"),
-            "did you mean web?",
-        ),
-        (
-            &format!("name: a, {agent}, states: [unknown]"),
-            "expected one of overloaded",
-        ),
-        (
-            &format!("name: a, {agent}, states: []"),
-            "at least one state",
-        ),
-        (
-            &format!("name: a, {agent}, at_most: 0%"),
-            "expected 1% to 100%",
-        ),
-        (
-            &format!("name: a, {agent}, at_most: 30"),
-            "expected 1% to 100%",
-        ),
-        (
-            &format!("name: a, {agent}, per_minute: 0"),
-            "would never act",
-        ),
-        (
-            &format!("name: a, {agent}, haproxy: {{socket: /a}}"),
-            "there is agent_check already",
-        ),
-        (
-            "name: a, agent_check: {listen: 9864}",
-            "such as 127.0.0.1:9864",
-        ),
-        (
-            "name: a, dns: {listen: '127.0.0.1:9853', zone: 'a..b'}",
-            "such as hosts.example.org",
-        ),
+        (&format!("name: a, {agent}, groups: [wbe]"), "did you mean web?"),
+        (&format!("name: a, {agent}, states: [unknown]"), "expected one of overloaded"),
+        (&format!("name: a, {agent}, states: []"), "at least one state"),
+        (&format!("name: a, {agent}, at_most: 0%"), "expected 1% to 100%"),
+        (&format!("name: a, {agent}, at_most: 30"), "expected 1% to 100%"),
+        (&format!("name: a, {agent}, per_minute: 0"), "would never act"),
+        (&format!("name: a, {agent}, haproxy: {{socket: /a}}"), "there is agent_check already"),
+        ("name: a, agent_check: {listen: 9864}", "such as 127.0.0.1:9864"),
+        ("name: a, dns: {listen: '127.0.0.1:9853', zone: 'a..b'}", "such as hosts.example.org"),
         ("name: a, dns: {zone: a}", "that resolvers ask"),
-        (
-            "name: a, haproxy: {socket: a}",
-            "an absolute path or HOST:PORT",
-        ),
-        (
-            "name: a, haproxy: {socket: /a, server: '{{ target'}",
-            "invalid template",
-        ),
+        ("name: a, haproxy: {socket: a}", "an absolute path or HOST:PORT"),
+        ("name: a, haproxy: {socket: /a, server: '{{ target'}", "invalid template"),
         ("name: a, haproxy: {server: a}", "write the path"),
         ("name: a, command: {timeout: 5s}", "write a program"),
-        (
-            "name: a, command: {start: reboot now}",
-            "no shell splits this",
-        ),
+        ("name: a, command: {start: reboot now}", "no shell splits this"),
         ("name: a, command: {start: []}", "expected a program"),
-        (
-            "name: a, webhook: {url: 'ftp://a/'}",
-            "expected http://HOST",
-        ),
-        (
-            "name: a, webhook: {url: 'http://a/', secret: /nonexistent}",
-            "there is no such file",
-        ),
-        (
-            "name: a, webhook: {url: 'http://a/', secret: /dev/null}",
-            "expected whsec_",
-        ),
-        (
-            "name: a, webhook: {url: 'http://a/', headers: {'a b': c}}",
-            "invalid header",
-        ),
+        ("name: a, webhook: {url: 'ftp://a/'}", "expected http://HOST"),
+        ("name: a, webhook: {url: 'http://a/', secret: /nonexistent}", "there is no such file"),
+        ("name: a, webhook: {url: 'http://a/', secret: /dev/null}", "expected whsec_"),
+        ("name: a, webhook: {url: 'http://a/', headers: {'a b': c}}", "invalid header"),
         ("name: a, webhook: {body: a}", "write the URL"),
         ("name: a, file: {path: /a}", "write nginx, envoy"),
-        (
-            "name: a, file: {path: /a, template: /nonexistent}",
-            "cannot read /nonexistent",
-        ),
-        (
-            "name: a, file: {template: nginx, values: 8080}",
-            "such as {port: 8080}",
-        ),
-        (
-            "name: a, file: {template: nginx}",
-            "write the file to be written",
-        ),
+        ("name: a, file: {path: /a, template: /nonexistent}", "cannot read /nonexistent"),
+        ("name: a, file: {template: nginx, values: 8080}", "such as {port: 8080}"),
+        ("name: a, file: {template: nginx}", "write the file to be written"),
     ] {
         let all = says(&action(keys));
         assert!(all.contains(said), "{keys}: {all}");
@@ -159,10 +102,7 @@ fn templates_produce_valid_input() {
     assert!(nginx.ends_with(expected), "{nginx}");
     let envoy: serde_json::Value = serde_saphyr::from_str(&config("envoy")).unwrap();
     let endpoint = &envoy["resources"][0]["endpoints"][0]["lb_endpoints"][1]["endpoint"];
-    assert_eq!(
-        endpoint["address"]["socket_address"]["address"],
-        "192.0.2.3"
-    );
+    assert_eq!(endpoint["address"]["socket_address"]["address"], "192.0.2.3");
     let prometheus: serde_json::Value = serde_json::from_str(&config("prometheus")).unwrap();
     assert_eq!(prometheus[1]["targets"][0], "192.0.2.3:8080");
     assert_eq!(prometheus.as_array().unwrap().len(), 2);
@@ -171,18 +111,10 @@ fn templates_produce_valid_input() {
 #[test]
 fn invalid_list_of_urls_is_reported() {
     for (format, urls, said) in [
-        (
-            "slack",
-            "'http://a/'",
-            "only format: alertmanager takes a list",
-        ),
+        ("slack", "'http://a/'", "only format: alertmanager takes a list"),
         ("alertmanager", "", "url: empty"),
         ("alertmanager", "'http://a/', b", "url[1]: invalid URL"),
-        (
-            "alertmanager",
-            "'http://a/', 'http://a/'",
-            "url[1]: this URL is listed twice",
-        ),
+        ("alertmanager", "'http://a/', 'http://a/'", "url[1]: this URL is listed twice"),
     ] {
         let webhook = format!("webhook: {{format: {format}, url: [{urls}]}}");
         let all = says(&action(&format!("name: a, trigger: incidents, {webhook}")));
@@ -207,31 +139,17 @@ fn errors_do_not_repeat_secrets() {
     let list = |keys: &str| group(&format!("http_sd_configs: [{{{keys}}}]"));
     for (text, field) in [
         (format!("keys: {{current: {key}}}"), "keys.current"),
-        (
-            format!("cluster: {{keys: {{current: {key}}}}}"),
-            "cluster.keys.current",
-        ),
+        (format!("cluster: {{keys: {{current: {key}}}}}"), "cluster.keys.current"),
         (leader(&url), "cluster.leader"),
-        (
-            leader(&format!("{{etcd: ['{url}']}}")),
-            "cluster.leader.etcd",
-        ),
-        (
-            leader(&format!("{{password_file: {SECRET}}}")),
-            "password_file",
-        ),
+        (leader(&format!("{{etcd: ['{url}']}}")), "cluster.leader.etcd"),
+        (leader(&format!("{{password_file: {SECRET}}}")), "password_file"),
         (leader(&format!("{{key_file: {SECRET}}}")), "key_file"),
         (
-            action(&format!(
-                "webhook: {{url: 'http://a/', secret: whsec_{SECRET}}}"
-            )),
+            action(&format!("webhook: {{url: 'http://a/', secret: whsec_{SECRET}}}")),
             "webhook.secret",
         ),
         (action(&format!("webhook: {{url: '{url}'}}")), "webhook.url"),
-        (
-            action(&format!("webhook: {{url: a.example/{SECRET}}}")),
-            "webhook.url",
-        ),
+        (action(&format!("webhook: {{url: a.example/{SECRET}}}")), "webhook.url"),
         (list(&format!("url: '{url}'")), "http_sd_configs[0].url"),
         (
             list(&format!(
@@ -240,40 +158,23 @@ fn errors_do_not_repeat_secrets() {
             "password_file",
         ),
         (
-            list(&format!(
-                "url: 'http://a/', tls_config: {{cert_file: a, key_file: {SECRET}}}"
-            )),
+            list(&format!("url: 'http://a/', tls_config: {{cert_file: a, key_file: {SECRET}}}")),
             "key_file",
         ),
         (group(&format!("targets: ['{url}']")), "targets[0]"),
+        (group(&format!("probe: http, targets: ['{url}']")), "targets[0]"),
         (
-            group(&format!("probe: http, targets: ['{url}']")),
-            "targets[0]",
-        ),
-        (
-            group(&format!(
-                "probe: http, targets: ['http://a/?{SECRET}', 'http://a/?{SECRET}']"
-            )),
+            group(&format!("probe: http, targets: ['http://a/?{SECRET}', 'http://a/?{SECRET}']")),
             "targets[1]",
         ),
+        (group(&format!("probe: http, http: {{path: 'a?{SECRET}'}}")), "http.path"),
+        (group(&format!("probe: http, http: {{headers: {{A:{SECRET}}}}}")), "http.headers"),
         (
-            group(&format!("probe: http, http: {{path: 'a?{SECRET}'}}")),
-            "http.path",
-        ),
-        (
-            group(&format!("probe: http, http: {{headers: {{A:{SECRET}}}}}")),
-            "http.headers",
-        ),
-        (
-            group(&format!(
-                "probe: http, http: {{headers: {{A: \"{SECRET}\\n\"}}}}"
-            )),
+            group(&format!("probe: http, http: {{headers: {{A: \"{SECRET}\\n\"}}}}")),
             "http.headers.A",
         ),
         (
-            group(&format!(
-                "probe: http, http: {{bearer_token_file: {SECRET}}}"
-            )),
+            group(&format!("probe: http, http: {{bearer_token_file: {SECRET}}}")),
             "http.bearer_token_file",
         ),
     ] {
@@ -289,23 +190,14 @@ fn invalid_settings_have_a_place_and_a_remedy() {
         format!("actions: [{{name: a, {rule}webhook: {{url: 'http://127.0.0.1/', {webhook}}}}}]")
     };
     for (text, expected) in [
-        (
-            "topology: [site, site]".to_owned(),
-            "topology[1]: site is listed twice",
-        ),
-        (
-            "topology: [data-centre]".to_owned(),
-            "topology[0]: invalid label name",
-        ),
+        ("topology: [site, site]".to_owned(), "topology[1]: site is listed twice"),
+        ("topology: [data-centre]".to_owned(), "topology[0]: invalid label name"),
         ("topology: rack".to_owned(), "topology: expected a list"),
         (
             "incidents: {max_open: 0}".to_owned(),
             "incidents.max_open: 0 is out of range: expected 1 to 1000",
         ),
-        (
-            "incidents: {resolve_after: 5}".to_owned(),
-            "incidents.resolve_after: missing unit",
-        ),
+        ("incidents: {resolve_after: 5}".to_owned(), "incidents.resolve_after: missing unit"),
         (
             "incidents: {severities: [{groups: [labs], severity: info}]}".to_owned(),
             "did you mean lab?",
@@ -318,35 +210,17 @@ fn invalid_settings_have_a_place_and_a_remedy() {
             "defaults: {parents: ['tor-{{ rack }}']}".to_owned(),
             "the only placeholder here is {{ labels.NAME }}",
         ),
-        (
-            "defaults: {parents: ['tor-{{ labels.rack']}".to_owned(),
-            "the only placeholder here is",
-        ),
-        (
-            hook("trigger: incidents, severities: [], ", ""),
-            "severities: empty; name at least one",
-        ),
-        (
-            hook("trigger: incidents, ", "format: pagerduty, routing_key: ''"),
-            "routing_key: empty",
-        ),
+        ("defaults: {parents: ['tor-{{ labels.rack']}".to_owned(), "the only placeholder here is"),
+        (hook("trigger: incidents, severities: [], ", ""), "severities: empty; name at least one"),
+        (hook("trigger: incidents, ", "format: pagerduty, routing_key: ''"), "routing_key: empty"),
         (hook("", "format: slack"), "add trigger: incidents"),
-        (
-            hook("trigger: incidents, ", "format: slak"),
-            "did you mean slack?",
-        ),
-        (
-            hook("trigger: incidents, ", "format: pagerduty"),
-            "routing_key_file: missing",
-        ),
+        (hook("trigger: incidents, ", "format: slak"), "did you mean slack?"),
+        (hook("trigger: incidents, ", "format: pagerduty"), "routing_key_file: missing"),
         (
             hook("trigger: incidents, ", "format: slack, routing_key: k"),
             "only format: pagerduty takes",
         ),
-        (
-            hook("trigger: incidents, ", "format: slack, body: x"),
-            "format sets the body already",
-        ),
+        (hook("trigger: incidents, ", "format: slack, body: x"), "format sets the body already"),
         (
             hook("trigger: incidents, at_most: 10%, ", "format: slack"),
             "at_most: has no effect with trigger: incidents",
@@ -357,10 +231,7 @@ fn invalid_settings_have_a_place_and_a_remedy() {
         ),
     ] {
         let error = read(&format!("groups: [{{name: lab, targets: []}}]\n{text}")).unwrap_err();
-        assert!(
-            error.starts_with("hp.yml:2:") && error.contains(expected),
-            "{text}: {error}"
-        );
+        assert!(error.starts_with("hp.yml:2:") && error.contains(expected), "{text}: {error}");
     }
 }
 
@@ -373,10 +244,7 @@ fn watchdog_needs_one_valid_url() {
         ("", "watchdog.url: missing"),
         ("url: example.org", "watchdog.url: "),
         ("url_file: absent", "there is no such file"),
-        (
-            "url: 'http://example.org', url_file: a",
-            "remove one of them",
-        ),
+        ("url: 'http://example.org', url_file: a", "remove one of them"),
     ] {
         let said = says(&with(keys));
         assert!(said.contains(expected), "{said}");

@@ -10,17 +10,11 @@ use crate::{Action, Trigger};
 /// Reads `trigger` and `severities`, and refuses keys that do not fit the trigger.
 pub(super) fn read(rule: &Field<'_>, keys: &RuleKeys<'_>, action: &Action) -> Trigger {
     let words = [("verdicts", false), ("incidents", true)];
-    match keys
-        .trigger
-        .given()
-        .map_or(Some(false), |trigger| trigger.word(&words))
-    {
+    match keys.trigger.given().map_or(Some(false), |trigger| trigger.word(&words)) {
         Some(true) => return Trigger::Incidents(read_severities(keys, action)),
         Some(false) => {
-            keys.severities
-                .forbid("only incidents have a severity; add trigger: incidents");
-            keys.output
-                .forbid("only incidents have an output; add trigger: incidents");
+            keys.severities.forbid("only incidents have a severity; add trigger: incidents");
+            keys.output.forbid("only incidents have an output; add trigger: incidents");
             if matches!(action, Action::Webhook(webhook) if webhook.format.is_some()) {
                 let what = "format describes incidents; add trigger: incidents to the rule";
                 rule.key("webhook").report(what);
@@ -33,20 +27,13 @@ pub(super) fn read(rule: &Field<'_>, keys: &RuleKeys<'_>, action: &Action) -> Tr
 
 /// Reads the severities of a rule for incidents, and refuses the keys that apply only to single hosts.
 fn read_severities(keys: &RuleKeys<'_>, action: &Action) -> Vec<Severity> {
-    for key in [
-        keys.targets,
-        keys.services,
-        keys.states,
-        keys.at_most,
-        keys.per_minute,
-    ] {
+    for key in [keys.targets, keys.services, keys.states, keys.at_most, keys.per_minute] {
         key.forbid("has no effect with trigger: incidents; remove it, and select by groups, labels or severities");
     }
     if !matches!(action, Action::Webhook(_) | Action::Command(_)) {
         let kind = action.name();
-        keys.trigger.report(format!(
-            "{kind} acts on single hosts; incidents need webhook or command"
-        ));
+        keys.trigger
+            .report(format!("{kind} acts on single hosts; incidents need webhook or command"));
     }
     let severities = read_words(&keys.severities, &severity_words());
     if severities.is_empty() {

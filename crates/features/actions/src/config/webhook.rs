@@ -81,8 +81,7 @@ fn read_format(keys: &WebhookKeys<'_>) -> Option<MessageFormat> {
     ];
     let format = keys.format.word(&formats);
     if format.is_some() {
-        keys.body
-            .forbid("format sets the body already; remove one of them");
+        keys.body.forbid("format sets the body already; remove one of them");
     } else if keys.format.is_given() {
         return None;
     }
@@ -101,10 +100,7 @@ fn read_format(keys: &WebhookKeys<'_>) -> Option<MessageFormat> {
         text.to_owned()
     } else {
         let advice = "write the file with the integration key of a PagerDuty service";
-        keys.routing_key_file
-            .at(keys.format.place)
-            .required(advice)?
-            .secret()?
+        keys.routing_key_file.at(keys.format.place).required(advice)?.secret()?
     };
     Some(MessageFormat::PagerDuty(RoutingKey(routing_key)))
 }

@@ -79,10 +79,7 @@ impl<'a> RuleVerdicts<'a> {
         let first_in = |state| {
             let verdicts = self.services_of(host);
             let verdicts = verdicts.map(|(index, _)| self.overview.service_verdict(index));
-            verdicts
-                .filter(|verdict| verdict.state() == state)
-                .map(Verdict::since)
-                .min()
+            verdicts.filter(|verdict| verdict.state() == state).map(Verdict::since).min()
         };
         let overdue = first_in(State::Critical).filter(|_| self.rule.lists(State::Critical));
         let (state, since) = match (first_in(State::Dead), overdue, published.state()) {
@@ -126,10 +123,8 @@ impl<'a> RuleVerdicts<'a> {
 
     pub fn is_alive(self, host: TargetIndex) -> bool {
         let verdict = self.overview.verdict(host);
-        matches!(
-            verdict.state(),
-            State::Up | State::Overloaded | State::Zombie
-        ) || is_known_alive(verdict)
+        matches!(verdict.state(), State::Up | State::Overloaded | State::Zombie)
+            || is_known_alive(verdict)
     }
 
     pub fn has_dead_service(self, host: TargetIndex) -> bool {
@@ -195,11 +190,8 @@ impl<'a> RuleVerdicts<'a> {
             State::Dead => class.policy.dead_after,
             _ => return None,
         };
-        (class.pinged && !is_known_alive(verdict)).then(|| {
-            verdict
-                .since()
-                .saturating_sub(nanos(class.time_to_miss(missed)))
-        })
+        (class.pinged && !is_known_alive(verdict))
+            .then(|| verdict.since().saturating_sub(nanos(class.time_to_miss(missed))))
     }
 
     /// Returns the `published` verdict, and the one that the rule goes by: the `unannounced` state
@@ -214,10 +206,7 @@ impl<'a> RuleVerdicts<'a> {
             && since <= self.now
             && self.rule.lists(state)
         {
-            return [
-                published,
-                Verdict::new(state, &Cause::RestartAnnounced, since),
-            ];
+            return [published, Verdict::new(state, &Cause::RestartAnnounced, since)];
         }
         [published; 2]
     }
@@ -253,9 +242,7 @@ impl<'a> RuleVerdicts<'a> {
             || {
                 let until_critical = class.time_to_miss(policy.critical_after.into());
                 verdict.since()
-                    + class
-                        .time_to_miss(policy.dead_after)
-                        .saturating_sub(until_critical)
+                    + class.time_to_miss(policy.dead_after).saturating_sub(until_critical)
             },
         )
     }

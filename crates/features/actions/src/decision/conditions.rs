@@ -44,19 +44,12 @@ impl ActionRule {
             is_lossy.then_some(ReportedState::Lossy),
             in_maintenance.then_some(ReportedState::Maintenance),
         ];
-        reasons
-            .into_iter()
-            .flatten()
-            .find(|reason| self.states.contains(reason))
+        reasons.into_iter().flatten().find(|reason| self.states.contains(reason))
     }
 
     /// Returns the same from a reading.
     pub(crate) fn reason_for(&self, known: &SubjectReading<'_>) -> Option<ReportedState> {
-        self.reason(
-            known.verdict.state(),
-            known.loss.is_some(),
-            known.maintenance.is_some(),
-        )
+        self.reason(known.verdict.state(), known.loss.is_some(), known.maintenance.is_some())
     }
 
     /// Returns whether the rule skips a subject until the maintenance of its host has ended.
@@ -162,10 +155,7 @@ impl ActionRule {
             let target = fleet.find(id).and_then(|host| fleet.target(host));
             target.is_none_or(|target| scope.contains(fleet, target))
         };
-        let mut added = next
-            .members
-            .iter()
-            .filter(|id| !earlier.members.contains(id));
+        let mut added = next.members.iter().filter(|id| !earlier.members.contains(id));
         !added.any(may_be_selected)
     }
 

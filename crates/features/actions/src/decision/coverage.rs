@@ -78,11 +78,7 @@ impl RuleCoverage {
     pub fn of(rule: &ActionRule, fleet: &Fleet) -> Self {
         let (mut coverage, scope) = (Self::default(), &rule.scope);
         for list in fleet.unread.iter() {
-            coverage
-                .groups
-                .entry(list.group.clone())
-                .or_default()
-                .is_incomplete = true;
+            coverage.groups.entry(list.group.clone()).or_default().is_incomplete = true;
         }
         let count = |groups: &mut HashMap<Arc<str>, GroupCoverage>, target: &Target| {
             let group = groups.entry(fleet.group_of(target).name.clone());
@@ -93,9 +89,7 @@ impl RuleCoverage {
             group.recovery = group.recovery.max(time);
         };
         if !rule.is_about_services() {
-            for (index, target) in fleet
-                .iter()
-                .filter(|(_, target)| scope.contains(fleet, target))
+            for (index, target) in fleet.iter().filter(|(_, target)| scope.contains(fleet, target))
             {
                 coverage.targets.push(index);
                 count(&mut coverage.groups, target);

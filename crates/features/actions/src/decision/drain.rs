@@ -107,10 +107,7 @@ impl PoolHost {
     }
 
     const fn is_dead(self) -> bool {
-        matches!(
-            self.health,
-            Health::Critical | Health::Dead | Health::CutOff
-        )
+        matches!(self.health, Health::Critical | Health::Dead | Health::CutOff)
     }
 
     /// Returns the traffic for a host that is not drained. `is_refused` means that the host matches
@@ -124,11 +121,7 @@ impl PoolHost {
             Health::Zombie => is_refused || self.matches != Match::Stale,
             _ => is_refused,
         };
-        if serves {
-            Traffic::On
-        } else {
-            Traffic::Unchanged
-        }
+        if serves { Traffic::On } else { Traffic::Unchanged }
     }
 
     const fn rank(self, exempts_windows: bool) -> Option<Rank> {
@@ -265,10 +258,6 @@ impl Pool<'_> {
                 maybe_up -= usize::from(may_be_up);
             }
         }
-        PoolPlan {
-            placements,
-            may_serve,
-            is_overrun,
-        }
+        PoolPlan { placements, may_serve, is_overrun }
     }
 }

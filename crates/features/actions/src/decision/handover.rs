@@ -51,16 +51,12 @@ impl Handovers {
         if !rule.follows_hosts() {
             return;
         }
-        for first in orders
-            .started()
-            .filter_map(|start| before.find(incidents, &start.target))
-        {
+        for first in orders.started().filter_map(|start| before.find(incidents, &start.target)) {
             let (origin, mut successors) = (&first.headline.id, Successors::default());
             let (mut pending, mut seen) = (vec![(first, true)], HashSet::from([(origin, true)]));
             while let Some((earlier, is_same)) = pending.pop() {
                 if earlier.headline.ended.is_some() {
-                    self.ended
-                        .insert(earlier.headline.id.clone(), earlier.clone());
+                    self.ended.insert(earlier.headline.id.clone(), earlier.clone());
                 }
                 for id in earlier.successors.iter().map(|next| &next.id) {
                     let Some(next) = before.find(incidents, id) else {
@@ -73,8 +69,7 @@ impl Handovers {
                         && orders.newest(&subject(id)).is_none()
                         && rule.is_same_failure(earlier, next, fleet);
                     if rule.stays_for(severities, next) && seen.insert((id, is_same)) {
-                        self.continued
-                            .extend(is_same.then(|| (id.clone(), origin.clone())));
+                        self.continued.extend(is_same.then(|| (id.clone(), origin.clone())));
                         successors.known.push(next.clone());
                         pending.push((next, is_same));
                     }
@@ -97,29 +92,20 @@ impl Handovers {
     /// Returns the size of an incident's largest open successor; `None` if none can be open.
     pub fn affected(&self, id: &str) -> Option<u32> {
         let successors = self.successors.get(id)?;
-        let open = successors
-            .known
-            .iter()
-            .filter(|next| next.headline.ended.is_none());
+        let open = successors.known.iter().filter(|next| next.headline.ended.is_none());
         let sizes = open.map(|next| next.affected);
         sizes.chain(successors.is_incomplete.then_some(0)).max()
     }
 
     /// Gives the report of an ended incident the outcome of its last successor.
     pub fn conclude(&self, first: IncidentReport) -> IncidentReport {
-        let all = self
-            .successors
-            .get(&first.id)
-            .map_or(&[][..], |successors| &successors.known);
+        let all = self.successors.get(&first.id).map_or(&[][..], |successors| &successors.known);
         let Some(last) = all.iter().max_by_key(|next| next.headline.ended) else {
             return first;
         };
         let last = IncidentReport::from(&**last);
         IncidentReport {
-            withdrawn: all
-                .iter()
-                .map(|next| next.withdrawn)
-                .fold(first.withdrawn, u32::max),
+            withdrawn: all.iter().map(|next| next.withdrawn).fold(first.withdrawn, u32::max),
             continued: last.continued,
             summary: last.summary,
             times: last.times,

@@ -11,8 +11,5 @@ pub const UNKNOWN: Duration = Duration::from_mins(1);
 
 /// Returns the key of an incident's orders. No group has an empty name.
 pub fn subject(id: &str) -> Subject {
-    Subject::Target(TargetId {
-        group: "".into(),
-        target: id.into(),
-    })
+    Subject::Target(TargetId { group: "".into(), target: id.into() })
 }

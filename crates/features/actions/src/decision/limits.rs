@@ -24,10 +24,7 @@ pub struct ActionLimits {
 
 impl Default for ActionLimits {
     fn default() -> Self {
-        Self {
-            at_most: 30,
-            per_minute: 60,
-        }
+        Self { at_most: 30, per_minute: 60 }
     }
 }
 
@@ -64,11 +61,7 @@ pub struct RuleDecision {
 impl RuleDecision {
     /// Names the hosts that stay in service because no host is up.
     pub const fn spared(&self) -> &'static str {
-        if self.spares_silent_hosts {
-            "failed hosts"
-        } else {
-            "zombies"
-        }
+        if self.spares_silent_hosts { "failed hosts" } else { "zombies" }
     }
 
     /// Notes that a limit keeps the rule from acting on a subject.

@@ -74,11 +74,7 @@ pub fn incident_event(
         explanation: None,
         facts: None,
         since: report.since.clone(),
-        incident: Some(Box::new(IncidentNotice {
-            report,
-            update,
-            output: None,
-        })),
+        incident: Some(Box::new(IncidentNotice { report, update, output: None })),
         ..event
     }
 }
@@ -91,9 +87,8 @@ pub fn add_output(event: &mut ActionEvent, live: &Live) {
         && let Some(incident) = incidents.find(&notice.report.id)
     {
         let extensions = live.extensions.all();
-        notice.output = extensions
-            .iter()
-            .find_map(|extension| extension.output(&incident.headline));
+        notice.output =
+            extensions.iter().find_map(|extension| extension.output(&incident.headline));
     }
 }
 
@@ -153,17 +148,10 @@ impl Notices {
     ) -> Vec<ActionEvent> {
         let has_passed =
             |since: Moment, time: Duration| u128::from(now.since(since)) >= time.as_nanos();
-        let takes_updates = rule
-            .action
-            .format()
-            .is_none_or(MessageFormat::takes_updates);
+        let takes_updates = rule.action.format().is_none_or(MessageFormat::takes_updates);
         let mut watches = std::mem::take(&mut self.open);
         let (mut due, mut racing) = (Vec::new(), HashSet::new());
-        for incident in incidents
-            .open
-            .iter()
-            .filter(|incident| rule.covers(severities, incident))
-        {
+        for incident in incidents.open.iter().filter(|incident| rule.covers(severities, incident)) {
             let (id, affected) = (&incident.headline.id, incident.affected);
             let mut watch = watches.remove(id).unwrap_or(Watch {
                 first_seen: now,
@@ -175,9 +163,7 @@ impl Notices {
                 watch.changed = now;
             }
             let subject = subject(id);
-            let wait = rule
-                .wait
-                .max(RACE * u32::from(incident.headline.is_of_follower));
+            let wait = rule.wait.max(RACE * u32::from(incident.headline.is_of_follower));
             let update = match orders.newest(&subject) {
                 None if affected == 0 || self.handovers.continued().contains_key(id) => None,
                 None if has_passed(watch.first_seen, wait) => Some(false),
@@ -188,11 +174,7 @@ impl Notices {
                     None
                 }
                 Some(_) if orders.is_owed(&subject) => (affected > 0).then_some(false),
-                Some(ActionEvent {
-                    action: ActionPhase::Start,
-                    incident: Some(told),
-                    ..
-                }) => {
+                Some(ActionEvent { action: ActionPhase::Start, incident: Some(told), .. }) => {
                     let told = told.report.affected;
                     let steady = if affected > told { GROWN } else { SHRUNK };
                     let differs = rule.needs_update(told, affected);
@@ -232,10 +214,7 @@ impl Notices {
         now: Moment,
     ) -> Vec<ActionEvent> {
         let (unknown, mut due) = (std::mem::take(&mut self.unknown), Vec::new());
-        for told in orders
-            .started()
-            .filter_map(|event| event.incident.as_deref())
-        {
+        for told in orders.started().filter_map(|event| event.incident.as_deref()) {
             let id = &told.report.id;
             match self.handovers.find(incidents, id) {
                 _ if self.handovers.affected(id).is_some() => {}
@@ -296,16 +275,7 @@ mod tests {
 
         /// Shows the incident with so many hosts.
         fn show(&self, affected: u32) {
-            self.board.publish(
-                vec![
-                    Incident {
-                        affected,
-                        ..incident("a")
-                    }
-                    .into(),
-                ],
-                Vec::new(),
-            );
+            self.board.publish(vec![Incident { affected, ..incident("a") }.into()], Vec::new());
         }
 
         /// Returns the messages of the next seconds.
@@ -324,11 +294,7 @@ mod tests {
                     let notice = event.incident.as_ref().unwrap();
                     messages.push(format!(
                         "{} {}",
-                        if notice.update {
-                            "update"
-                        } else {
-                            event.action.name()
-                        },
+                        if notice.update { "update" } else { event.action.name() },
                         notice.report.affected
                     ));
                     self.orders.add(event, now);
@@ -352,10 +318,7 @@ mod tests {
             trial.show(affected);
             assert_eq!(trial.run(seconds).join(", "), expected);
         }
-        let mut ended = Incident {
-            affected: 0,
-            ..incident("a")
-        };
+        let mut ended = Incident { affected: 0, ..incident("a") };
         ended.headline.ended = Some(1);
         trial.board.publish(Vec::new(), vec![ended.into()]);
         assert_eq!(trial.run(300), ["end 0"]);
@@ -420,9 +383,7 @@ mod tests {
         };
         assert!(runs(|_| {}));
         assert!(!runs(|rule| rule.scope.groups = vec!["web".into()]));
-        assert!(!runs(
-            |rule| rule.scope.labels = [("rack".into(), "r7".into())].into()
-        ));
+        assert!(!runs(|rule| rule.scope.labels = [("rack".into(), "r7".into())].into()));
     }
 
     #[test]
@@ -458,14 +419,8 @@ mod tests {
         };
         assert_eq!(with(|rule| rule.scope.groups = vec!["web".into()]), 1);
         assert_eq!(with(|rule| rule.scope.groups = vec!["db".into()]), 0);
-        assert_eq!(
-            with(|rule| rule.scope.labels = [("rack".into(), "r7".into())].into()),
-            1
-        );
-        assert_eq!(
-            with(|rule| rule.scope.labels = [("rack".into(), "r8".into())].into()),
-            0
-        );
+        assert_eq!(with(|rule| rule.scope.labels = [("rack".into(), "r7".into())].into()), 1);
+        assert_eq!(with(|rule| rule.scope.labels = [("rack".into(), "r8".into())].into()), 0);
         assert_eq!(with(|rule| rule.wait = Duration::from_mins(1)), 0);
     }
 }

@@ -68,11 +68,7 @@ impl DeadHost {
 
 impl Observation {
     pub fn new(stale_votes: Arc<StaleVotes>, lost_votes: Arc<LostVotes>) -> Self {
-        Self {
-            stale_votes,
-            lost_votes,
-            ..Self::default()
-        }
+        Self { stale_votes, lost_votes, ..Self::default() }
     }
 
     /// Tells the other monitors for which dead hosts this one lacks fresh pings at `now`.
@@ -119,19 +115,10 @@ impl Observation {
             let class = self.fleet.class_of(self.fleet.target(index)?);
             while before.next_if(|known| known.0 < index).is_some() {}
             let known = before.next_if(|known| known.0 == index);
-            let new = DeadHost {
-                pings,
-                changed: now,
-                hidden: Moment(0),
-                sparse: 0,
-            };
+            let new = DeadHost { pings, changed: now, hidden: Moment(0), sparse: 0 };
             let mut host = known.map_or(new, |known| known.1);
             if host.pings != pings {
-                host.sparse = if host.hidden > host.changed {
-                    host.sparse + 1
-                } else {
-                    0
-                };
+                host.sparse = if host.hidden > host.changed { host.sparse + 1 } else { 0 };
                 if host.sparse.min(pings.missed) > class.policy.dead_after {
                     host.hidden = Moment(0);
                 }
@@ -161,10 +148,7 @@ impl Observation {
     pub fn last_disturbance(&self, host: TargetIndex, service: Option<&Service>) -> Option<Moment> {
         let (fleet, target) = (&self.fleet, self.fleet.target(host)?);
         let key = || {
-            service.map_or_else(
-                || Some(fleet.key_of(target)),
-                |service| fleet.service_key(service),
-            )
+            service.map_or_else(|| Some(fleet.key_of(target)), |service| fleet.service_key(service))
         };
         let returned = self.returns.get(target.class.get()).copied().flatten();
         returned.max(self.lost_votes.last_loss(key))
@@ -173,15 +157,8 @@ impl Observation {
     /// Rules ask for the hosts in ascending order, which spares most searches.
     fn dead_host(&self, target: TargetIndex) -> Option<&DeadHost> {
         let mut position = self.cursor.get();
-        if self
-            .dead
-            .get(position)
-            .is_none_or(|entry| entry.0 != target)
-        {
-            position = self
-                .dead
-                .binary_search_by_key(&target, |entry| entry.0)
-                .ok()?;
+        if self.dead.get(position).is_none_or(|entry| entry.0 != target) {
+            position = self.dead.binary_search_by_key(&target, |entry| entry.0).ok()?;
         }
         self.cursor.set(position + 1);
         Some(&self.dead[position].1)
@@ -225,9 +202,8 @@ pub fn judging_time(class: &Class, state: State) -> u64 {
     let nanos = |time: Duration| time.as_nanos() as u64;
     let policy = class.policy;
     let count = policy.dead_after.max(policy.up_after.into());
-    let pings = nanos(class.interval)
-        .saturating_mul(count.into())
-        .saturating_add(nanos(class.timeout));
+    let pings =
+        nanos(class.interval).saturating_mul(count.into()).saturating_add(nanos(class.timeout));
     let services = class.services.iter();
     let beats = services.map(|service| beat_time(service.policy));
     match state {
@@ -283,11 +259,8 @@ mod tests {
         let mut observation = Observation::default();
         for newest in 0..10 {
             let name = |number: u64| format!("group-{number}");
-            let unread = UnreadList {
-                group: name(newest).into(),
-                source: String::new(),
-                is_loading: false,
-            };
+            let unread =
+                UnreadList { group: name(newest).into(), source: String::new(), is_loading: false };
             let fleet = Fleet {
                 groups: (newest.saturating_sub(1)..=newest)
                     .map(|number| Group::named(&name(number)))
@@ -306,20 +279,10 @@ mod tests {
         let hours = |hours: u64| hours * 3_600_000_000_000;
         let backup = ExpectedService {
             name: "backup".into(),
-            policy: SessionPolicy {
-                timeout: hours(26),
-                interval: hours(24),
-                critical_after: 1,
-            },
+            policy: SessionPolicy { timeout: hours(26), interval: hours(24), critical_after: 1 },
         };
-        let class = Class {
-            services: [backup].into(),
-            ..Class::default()
-        };
+        let class = Class { services: [backup].into(), ..Class::default() };
         assert_eq!(judging_time(&class, State::Dead), 16_000_000_000);
-        assert_eq!(
-            judging_time(&class, State::Zombie),
-            MAX_BEAT.as_nanos() as u64
-        );
+        assert_eq!(judging_time(&class, State::Zombie), MAX_BEAT.as_nanos() as u64);
     }
 }

@@ -73,15 +73,9 @@ impl ParentReturns {
             .drain()
             .filter_map(|(index, parent)| Some((old.key_of(old.target(index)?), parent)))
             .collect();
-        for &index in classes(fleet)
-            .flat_map(|class| fleet.parents(class))
-            .flatten()
-        {
-            let known = fleet
-                .target(index)
-                .and_then(|target| by_key.get(&fleet.key_of(target)));
-            self.parents
-                .insert(index, known.copied().unwrap_or_default());
+        for &index in classes(fleet).flat_map(|class| fleet.parents(class)).flatten() {
+            let known = fleet.target(index).and_then(|target| by_key.get(&fleet.key_of(target)));
+            self.parents.insert(index, known.copied().unwrap_or_default());
         }
     }
 
@@ -97,10 +91,8 @@ impl ParentReturns {
         known.insert(class.get(), None);
         let mut last = None;
         for &parent in self.fleet.parents(class).iter().flatten() {
-            let above = self
-                .fleet
-                .target(parent)
-                .and_then(|target| self.last_return(target.class, known));
+            let above =
+                self.fleet.target(parent).and_then(|target| self.last_return(target.class, known));
             last = last.max(above).max(self.parents[&parent].returned);
         }
         known.insert(class.get(), last);

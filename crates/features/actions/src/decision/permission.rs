@@ -106,10 +106,9 @@ impl Mandate {
     pub const fn term(self, trigger: &Trigger) -> Option<Term> {
         match (self, trigger) {
             (Self::Leader(term), _) => Some(term),
-            (Self::StandIn | Self::CutOff, Trigger::Incidents(_)) => Some(Term {
-                token: None,
-                until: BootTime(u64::MAX),
-            }),
+            (Self::StandIn | Self::CutOff, Trigger::Incidents(_)) => {
+                Some(Term { token: None, until: BootTime(u64::MAX) })
+            }
             _ => None,
         }
     }
@@ -163,10 +162,7 @@ mod tests {
         assert_eq!(allowed(&[Unfit::BehindSchedule]), [true, true, false]);
         for reason in [Unfit::LinkDown, Unfit::ReceiveOverflow, Unfit::Stalled] {
             assert_eq!(allowed(&[reason]), [true, false, false]);
-            assert_eq!(
-                allowed(&[reason, Unfit::BehindSchedule]),
-                [true, false, false]
-            );
+            assert_eq!(allowed(&[reason, Unfit::BehindSchedule]), [true, false, false]);
         }
     }
 

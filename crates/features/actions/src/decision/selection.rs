@@ -193,12 +193,7 @@ impl Selection {
                     self.settled_until = self.settled_until.min(due);
                 }
                 None if is_new => {}
-                _ => applicants.push(Applicant {
-                    subject,
-                    candidate,
-                    record,
-                    is_new,
-                }),
+                _ => applicants.push(Applicant { subject, candidate, record, is_new }),
             }
         }
         for (subject, mut record) in others {
@@ -220,9 +215,8 @@ impl Selection {
     ) {
         record.released = record.released.filter(|released| {
             let group = groups.get(&subject.target().group);
-            let until = group.map_or(now, |group| {
-                Moment(released.0.saturating_add(group.recovery))
-            });
+            let until =
+                group.map_or(now, |group| Moment(released.0.saturating_add(group.recovery)));
             if now < until {
                 self.settled_until = self.settled_until.min(until);
             }
@@ -259,13 +253,7 @@ impl Selection {
         }
         let is_lowered = limits.at_most < std::mem::replace(&mut self.at_most, limits.at_most);
         let mut all_places = self.count_places(candidates);
-        for Applicant {
-            subject,
-            candidate,
-            record,
-            is_new,
-        } in applicants
-        {
+        for Applicant { subject, candidate, record, is_new } in applicants {
             let group = &subject.target().group;
             let covered = groups.get(group).copied().unwrap_or_default();
             let places = all_places.entry(group.clone()).or_default();
@@ -315,10 +303,7 @@ impl Selection {
         let mut places = HashMap::<_, Places>::new();
         for (subject, record) in &self.records {
             if record.released.is_some() {
-                places
-                    .entry(subject.target().group.clone())
-                    .or_default()
-                    .reserved += 1;
+                places.entry(subject.target().group.clone()).or_default().reserved += 1;
             }
         }
         for (subject, candidate) in candidates {

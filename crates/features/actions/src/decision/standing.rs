@@ -143,13 +143,7 @@ impl Standing {
             Some(_) => Match::Stale,
         };
         Self {
-            host: PoolHost {
-                health,
-                claim,
-                in_window: seen.in_window,
-                matches,
-                ..self.host
-            },
+            host: PoolHost { health, claim, in_window: seen.in_window, matches, ..self.host },
             reason,
             ..self
         }

@@ -100,11 +100,7 @@ impl Director {
         let subjects: Vec<_> = events.iter().map(ActionEvent::subject).collect();
         let context = match &rule.action {
             Action::Haproxy(haproxy) => DeliveryContext {
-                servers: self
-                    .servers
-                    .entry(haproxy.socket.clone())
-                    .or_default()
-                    .clone(),
+                servers: self.servers.entry(haproxy.socket.clone()).or_default().clone(),
                 inherited: runner.orders.inherited(&subjects[0]),
                 ..DeliveryContext::default()
             },
@@ -132,16 +128,10 @@ impl Director {
         });
         self.runtime.spawn(async move {
             // A delivery that panics must not keep its place among the concurrent ones.
-            let (result, last_line) = delivery
-                .await
-                .unwrap_or_else(|panic| (Err(DeliveryError::transient(panic)), None));
+            let (result, last_line) =
+                delivery.await.unwrap_or_else(|panic| (Err(DeliveryError::transient(panic)), None));
             // The director may have ended meanwhile.
-            let _ = notices.send(FinishedDelivery {
-                runner: number,
-                subjects,
-                result,
-                last_line,
-            });
+            let _ = notices.send(FinishedDelivery { runner: number, subjects, result, last_line });
         });
     }
 
@@ -149,25 +139,17 @@ impl Director {
     pub(super) fn report_paging(&mut self) {
         let is_led_elsewhere = self.options.leadership.borrow().is_elsewhere();
         let (mut has_pager, mut fault) = (false, None);
-        for runner in self
-            .runners
-            .iter_mut()
-            .filter(|runner| !runner.is_retired && runner.rule.pages())
+        for runner in
+            self.runners.iter_mut().filter(|runner| !runner.is_retired && runner.rule.pages())
         {
             has_pager = true;
             if is_led_elsewhere {
                 runner.undelivered = None;
             } else if let Some(error) = &runner.undelivered {
-                fault = Some(format!(
-                    "action {} cannot notify: {error}",
-                    runner.rule.name
-                ));
+                fault = Some(format!("action {} cannot notify: {error}", runner.rule.name));
             }
         }
-        self.options
-            .metrics
-            .fitness
-            .set_pages_held(has_pager && self.is_held);
+        self.options.metrics.fitness.set_pages_held(has_pager && self.is_held);
         let faults = self.options.live.extensions.board::<Faults>();
         faults.set(FaultSource::Notifications, fault);
     }

@@ -27,10 +27,7 @@ impl Director {
         let fleet = &overview.fleet;
         let dead = overview.not_up().into_iter().filter_map(|index| {
             let own = if overview.is_shared() {
-                overview
-                    .own
-                    .fleet
-                    .find_key(fleet.key_of(fleet.target(index)?))?
+                overview.own.fleet.find_key(fleet.key_of(fleet.target(index)?))?
             } else {
                 index
             };
@@ -51,8 +48,6 @@ impl Director {
     }
 
     fn reads_verdicts(&self) -> bool {
-        self.runners
-            .iter()
-            .any(|runner| runner.rule.trigger == Trigger::Verdicts)
+        self.runners.iter().any(|runner| runner.rule.trigger == Trigger::Verdicts)
     }
 }

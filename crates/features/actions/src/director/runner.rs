@@ -143,11 +143,7 @@ impl RuleRunner {
         if let Some(webhook) = self.rule.action.webhook() {
             let repeats_ends = self.refreshes_alerts();
             // What a dry run has logged is still owed after a restart without it.
-            let receiver = if self.rule.dry_run {
-                ReceiverId::DRY_RUN
-            } else {
-                webhook.receiver()
-            };
+            let receiver = if self.rule.dry_run { ReceiverId::DRY_RUN } else { webhook.receiver() };
             self.orders.configure(receiver, repeats_ends, now);
         }
     }
@@ -191,10 +187,7 @@ impl RuleRunner {
     /// Notifies its server, which outlives the rule, that all actions have ended.
     pub fn release(&self) {
         if self.rule_targets.load().is_none() {
-            let released = RuleTargets {
-                is_removed: true,
-                ..RuleTargets::default()
-            };
+            let released = RuleTargets { is_removed: true, ..RuleTargets::default() };
             self.rule_targets.store(Some(Arc::new(released)));
         }
     }
@@ -210,24 +203,13 @@ impl RuleRunner {
         self.is_retired = true;
         self.rule_targets.store(None);
         self.journal.forget(&self.rule, now);
-        let started: Vec<_> = self
-            .orders
-            .started()
-            .filter_map(|event| event.incident.clone())
-            .collect();
+        let started: Vec<_> =
+            self.orders.started().filter_map(|event| event.incident.clone()).collect();
         let mut writer = OrderWriter::new(&self.rule, &mut self.orders, now);
         for mut notice in started {
             // Without an end, the incident would stay open at the receiver. The message must not read like a recovery.
-            notice
-                .report
-                .summary
-                .insert_str(0, "no longer reported by this rule: ");
-            writer.add(incident_event(
-                &self.rule.name,
-                ActionPhase::End,
-                notice.report,
-                false,
-            ));
+            notice.report.summary.insert_str(0, "no longer reported by this rule: ");
+            writer.add(incident_event(&self.rule.name, ActionPhase::End, notice.report, false));
         }
         self.verdicts.record_end(&self.rule, overview);
         for subject in std::mem::replace(&mut self.verdicts, VerdictWatch::new(&self.rule)).active()
@@ -242,30 +224,16 @@ impl RuleRunner {
     /// Returns how many targets it acts on, how many of these wait for it, and how many each limit skips.
     pub fn figures(&self, overview: &Overview<'_>) -> [usize; 5] {
         if self.rule.trigger != Trigger::Verdicts {
-            return [
-                self.orders.started().count(),
-                self.orders.waiting().count(),
-                0,
-                0,
-                0,
-            ];
+            return [self.orders.started().count(), self.orders.waiting().count(), 0, 0, 0];
         }
         let [share, rate, none_up] = self.verdicts.skipped();
         // Waiting for the end of a maintenance, or for a flapping host to settle, needs no attention.
         let waiting = self.orders.waiting().filter(|subject| {
             let newest = self.orders.newest(subject);
             newest.is_some_and(|order| order.action == ActionPhase::End)
-                || overview
-                    .find(subject)
-                    .is_some_and(|known| self.rule.may_begin(&known))
+                || overview.find(subject).is_some_and(|known| self.rule.may_begin(&known))
         });
-        [
-            self.verdicts.active().len(),
-            waiting.count(),
-            share,
-            rate,
-            none_up,
-        ]
+        [self.verdicts.active().len(), waiting.count(), share, rate, none_up]
     }
 
     /// Returns a sentence for each of its limits that holds an action back.
@@ -299,11 +267,7 @@ impl RuleRunner {
         self.take_over(now);
         let (rule, verdicts) = (&*self.rule, &mut self.verdicts);
         let wait = self.leads.then(|| self.journal.wait(rule));
-        let seen = RuleVerdicts {
-            rule,
-            overview,
-            now,
-        };
+        let seen = RuleVerdicts { rule, overview, now };
         let Some(decision) = verdicts.decide(seen, &self.orders, wait, observation) else {
             return 0;
         };
@@ -349,19 +313,9 @@ impl RuleRunner {
         }
         let (board, incidents) = (&live.incidents, live.incidents.current());
         let (handovers, fleet) = (&mut self.notices.handovers, live.whole_fleet());
-        handovers.follow(
-            &self.rule,
-            severities,
-            &incidents,
-            &self.orders,
-            &fleet,
-            now,
-        );
-        self.journal
-            .show_continued(&self.rule, handovers.continued());
-        let mut due = self
-            .notices
-            .due(&self.rule, severities, &incidents, &self.orders, now);
+        handovers.follow(&self.rule, severities, &incidents, &self.orders, &fleet, now);
+        self.journal.show_continued(&self.rule, handovers.continued());
+        let mut due = self.notices.due(&self.rule, severities, &incidents, &self.orders, now);
         // The tracker may lack an incident's hosts, or may not have taken in its end yet.
         due.retain(|event| match event.action {
             ActionPhase::Start => {
@@ -371,9 +325,7 @@ impl RuleRunner {
         });
         due.retain(|event| !self.is_cut_off || is_about_quorum(event));
         if !self.leads {
-            due = self
-                .backup
-                .take(due, &self.orders, |id| board.first_heard(id), now);
+            due = self.backup.take(due, &self.orders, |id| board.first_heard(id), now);
         }
         let mut dropped = 0;
         for mut event in due {
@@ -414,8 +366,7 @@ impl RuleRunner {
     }
 
     fn share(&mut self, now: Moment) {
-        self.journal
-            .push(&self.rule, &mut self.orders, self.is_retired, now);
+        self.journal.push(&self.rule, &mut self.orders, self.is_retired, now);
     }
 
     /// Adds the orders of the last run, which the disk has returned after the rule's start.
@@ -431,11 +382,7 @@ impl RuleRunner {
     /// Returns the name of the file for them. That of a removed rule has a dot, which the name of a rule cannot have.
     pub fn file(&self) -> Arc<str> {
         let name = &self.rule.name;
-        if self.is_retired {
-            format!("{name}.{}", self.number).into()
-        } else {
-            name.clone()
-        }
+        if self.is_retired { format!("{name}.{}", self.number).into() } else { name.clone() }
     }
 
     /// Returns the orders of up to `most` messages or commands at `now`, in this monitor's `term` as the leader. No action starts on a
@@ -532,10 +479,7 @@ impl RuleRunner {
 
 fn is_about_quorum(event: &ActionEvent) -> bool {
     let quorum = IncidentScope::Unwatched(Finding::QUORUM.to_owned()).to_string();
-    event
-        .incident
-        .as_ref()
-        .is_some_and(|notice| notice.report.scope == quorum)
+    event.incident.as_ref().is_some_and(|notice| notice.report.scope == quorum)
 }
 
 #[cfg(test)]

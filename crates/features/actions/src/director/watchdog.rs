@@ -36,17 +36,13 @@ impl Watchdog {
         let keys = WatchdogKeys::read_with(field.given()?, &client_config::keys())?;
         let client = client_config::read(field, http::ClientOptions::default());
         let url = if let Some(file) = keys.url_file.given() {
-            keys.url
-                .forbid("url_file sets the URL already; remove one of them");
+            keys.url.forbid("url_file sets the URL already; remove one of them");
             file.accept(http::parse_url(file.secret()?.trim()))?
         } else {
             let advice = "write the URL that expects a request every minute, or url_file";
             keys.url.required(advice)?.parse(http::parse_url)?
         };
-        Some(Self {
-            url,
-            client: client?,
-        })
+        Some(Self { url, client: client? })
     }
 
     /// Returns the server's name. The rest of the URL is a secret.
@@ -56,11 +52,7 @@ impl Watchdog {
 
     /// Sends the requests until the future is dropped.
     pub async fn run(self, metrics: Arc<MonitorMetrics>, faults: Arc<Faults>) {
-        let mut health = SwitchHealth {
-            server: self.server(),
-            faults: &faults,
-            is_failing: false,
-        };
+        let mut health = SwitchHealth { server: self.server(), faults: &faults, is_failing: false };
         loop {
             while !metrics.fitness.is_alerting() {
                 sleep(POLL_INTERVAL).await;
@@ -143,11 +135,7 @@ impl Drop for SwitchHealth<'_> {
 fn ignored_request_is_a_fault_until_one_is_accepted_or_the_watchdog_is_removed() {
     let faults = Faults::default();
     let has_fault = || !faults.all(heartprobe_os::clock::monotonic()).is_empty();
-    let mut health = SwitchHealth {
-        server: "example.org",
-        faults: &faults,
-        is_failing: false,
-    };
+    let mut health = SwitchHealth { server: "example.org", faults: &faults, is_failing: false };
     for (status, body, is_fault) in [
         (StatusCode::OK, "OK (rate limited)", false),
         (StatusCode::OK, "OK (not found)\n", true),

@@ -91,9 +91,7 @@ impl<'a> RuleRecorder<'a> {
         let output = last_line.filter(|line| !line.is_empty()).map(Box::from);
         let success = self.record(subject, step_of(phase));
         let known = self.log.of_target(subject.target());
-        let last = known
-            .iter()
-            .rfind(|record| record.is_of_same_action(&success));
+        let last = known.iter().rfind(|record| record.is_of_same_action(&success));
         let has_failed = last.is_some_and(|last| last.step == ActionStep::Failed);
         match error {
             Some(error) if !has_failed => self.add(ActionRecord {

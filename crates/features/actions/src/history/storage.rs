@@ -76,11 +76,7 @@ pub struct HistoryStorage {
 
 impl HistoryStorage {
     pub fn new(board: Arc<ActionBoard>, folder: PathBuf) -> Self {
-        Self {
-            board,
-            folder,
-            written: Arc::default(),
-        }
+        Self { board, folder, written: Arc::default() }
     }
 
     fn written(&self) -> MutexGuard<'_, Written> {

@@ -21,10 +21,7 @@ use crate::{
 };
 
 fn host() -> TargetId {
-    TargetId {
-        group: "web".into(),
-        target: "a".into(),
-    }
+    TargetId { group: "web".into(), target: "a".into() }
 }
 
 fn steps(board: &ActionBoard) -> Vec<ActionStep> {
@@ -65,9 +62,7 @@ const ATTEMPTS: [(ActionPhase, bool); 7] = [
 fn each_attempt_of_a_command_is_recorded() {
     assert_eq!(
         play(&command(&["undo"]), &ATTEMPTS),
-        [
-            Started, Failed, Repeated, Failed, Repeated, Repeated, Ended, Failed, Ended
-        ]
+        [Started, Failed, Repeated, Failed, Repeated, Repeated, Ended, Failed, Ended]
     );
 }
 
@@ -77,10 +72,7 @@ fn refreshes_of_a_load_balancer_are_not_recorded() {
         socket: "admin.sock".into(),
         server: Template::parse("web/a").unwrap(),
     }));
-    assert_eq!(
-        play(&haproxy, &ATTEMPTS),
-        [Started, Failed, Started, Ended, Failed, Ended]
-    );
+    assert_eq!(play(&haproxy, &ATTEMPTS), [Started, Failed, Started, Ended, Failed, Ended]);
 }
 
 #[test]
@@ -95,10 +87,7 @@ fn dry_run_leaves_no_record() {
 fn file_that_cannot_be_written_fails_for_the_hosts_that_should_change() {
     let (board, rule) = (ActionBoard::default(), balancer());
     let (recorder, before) = (RuleRecorder::new(&board.log, &rule), RuleTargets::default());
-    let wanted = RuleTargets {
-        active: [Subject::Target(host())].into(),
-        ..RuleTargets::default()
-    };
+    let wanted = RuleTargets { active: [Subject::Target(host())].into(), ..RuleTargets::default() };
     recorder.drained(&before.active, &wanted.active);
     for error in [Some("full"), Some("full"), None] {
         recorder.file_written(&before, &wanted, error);
@@ -109,10 +98,7 @@ fn file_that_cannot_be_written_fails_for_the_hosts_that_should_change() {
 
 fn restart(number: u64, time: u64) -> ActionRecord {
     recorder::of_agent(AgentRestart {
-        service: ServiceId {
-            target: host(),
-            service: "app".into(),
-        },
+        service: ServiceId { target: host(), service: "app".into() },
         step: RestartPhase::Started,
         time,
         number,
@@ -148,16 +134,10 @@ fn monitors_exchange_each_record_once_and_correct_its_time() {
 fn stored_record_keeps_its_format_and_one_of_a_later_release_is_skipped() {
     let stored = r#"{"id":7,"time":1000,"group":"web","target":"a","service":"app","rule":"restart","method":"command","step":"failed","error":"refused"}"#;
     let board = ActionBoard::default();
-    for text in [
-        stored,
-        &stored.replace("failed", "paused").replace('7', "8"),
-    ] {
+    for text in [stored, &stored.replace("failed", "paused").replace('7', "8")] {
         board.log.add(serde_json::from_str(text).unwrap());
     }
     let records = board.log.of_target(&host());
     let records: Vec<_> = records.iter().map(Arc::as_ref).collect();
-    assert_eq!(
-        serde_json::to_string(&records).unwrap(),
-        format!("[{stored}]")
-    );
+    assert_eq!(serde_json::to_string(&records).unwrap(), format!("[{stored}]"));
 }

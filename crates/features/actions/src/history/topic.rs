@@ -42,9 +42,7 @@ impl Announcer for AnnouncedActions<'_> {
             let action_history = records.iter().map(Arc::as_ref).collect();
             carry(maintenance, &CarriedActions { action_history })
         });
-        messages
-            .filter(|message| message.len() <= Ballot::MOST_BYTES)
-            .collect()
+        messages.filter(|message| message.len() <= Ballot::MOST_BYTES).collect()
     }
 
     fn changed(&mut self) -> BoxFuture<'_, ()> {
@@ -55,24 +53,16 @@ impl Announcer for AnnouncedActions<'_> {
 
 impl Topic for SharedActions {
     fn announcer(&self, _to: usize) -> Box<dyn Announcer + '_> {
-        Box::new(AnnouncedActions {
-            board: &self.0,
-            arrivals: self.0.log.follow(),
-            sent: 0,
-        })
+        Box::new(AnnouncedActions { board: &self.0, arrivals: self.0.log.follow(), sent: 0 })
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
         let ahead = message.clock_offset.saturating_mul(1_000);
         let carried = message.carried::<CarriedActions<ActionRecord>>();
-        for record in carried
-            .into_iter()
-            .flat_map(|carried| carried.action_history)
-        {
-            self.0.log.add(ActionRecord {
-                time: record.time.saturating_sub_signed(ahead),
-                ..record
-            });
+        for record in carried.into_iter().flat_map(|carried| carried.action_history) {
+            self.0
+                .log
+                .add(ActionRecord { time: record.time.saturating_sub_signed(ahead), ..record });
         }
         Ok(false)
     }

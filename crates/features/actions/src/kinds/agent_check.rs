@@ -59,14 +59,9 @@ impl ActionKind for AgentCheck {
     }
 
     fn describe(&self, event: &ActionEvent) -> Result<String, ActionError> {
-        let word = self.word(
-            event.to.state().unwrap_or_default(),
-            event.action == ActionPhase::Start,
-        );
-        Ok(format!(
-            "HAProxy gets the answer {word:?} at {}",
-            self.listen
-        ))
+        let word =
+            self.word(event.to.state().unwrap_or_default(), event.action == ActionPhase::Start);
+        Ok(format!("HAProxy gets the answer {word:?} at {}", self.listen))
     }
 
     fn server(&self, context: ServerContext) -> Option<Task<'static, ()>> {
@@ -115,10 +110,7 @@ impl Server {
     }
 
     fn may_log(&self, mistake: Mistake) -> bool {
-        let mut limit = self
-            .log_limit
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut limit = self.log_limit.lock().unwrap_or_else(PoisonError::into_inner);
         limit.count(mistake, clock::monotonic()).is_some()
     }
 
@@ -133,11 +125,7 @@ impl Server {
             return may_come.then(String::new);
         };
         let now = clock::monotonic();
-        let verdicts = RuleVerdicts {
-            rule,
-            overview,
-            now,
-        };
+        let verdicts = RuleVerdicts { rule, overview, now };
         let word = targets.and_then(|targets| self.check.word_for(verdicts, host, &targets));
         Some(word.unwrap_or_default())
     }
@@ -147,11 +135,7 @@ impl AgentCheck {
     /// Answers agent checks until it is dropped.
     async fn serve(self, context: ServerContext) {
         let listener = listen(&context.rule.name, self.listen, TcpListener::bind).await;
-        let server = Arc::new(Server {
-            check: self,
-            context,
-            log_limit: Mutex::default(),
-        });
+        let server = Arc::new(Server { check: self, context, log_limit: Mutex::default() });
         // The limit is shared fairly between client addresses.
         let mut clients = Clients::new(MAX_QUERIES, 2 * QUERY_TIMEOUT);
         loop {
@@ -161,9 +145,7 @@ impl AgentCheck {
             };
             let server = server.clone();
             // HAProxy asks again if it gets no answer.
-            clients.serve(from.ip(), async move {
-                server.converse(stream, from.ip()).await
-            });
+            clients.serve(from.ip(), async move { server.converse(stream, from.ip()).await });
         }
     }
 

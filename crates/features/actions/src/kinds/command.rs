@@ -69,9 +69,7 @@ impl ActionKind for ActionCommand {
             if let Some(line) = last_line {
                 context.last_line.get_or_init(|| line.text());
             }
-            result
-                .map(|()| AdminState::Ready)
-                .map_err(DeliveryError::transient)
+            result.map(|()| AdminState::Ready).map_err(DeliveryError::transient)
         })
     }
 }
@@ -97,15 +95,7 @@ impl ActionCommand {
         // Texts and numbers alone always have a JSON form.
         let json = serde_json::to_vec(event).unwrap_or_default();
         let name = format!("{} {}", event.rule, event.target);
-        run(
-            self.argv(event),
-            environment(event),
-            &json,
-            &name,
-            self.timeout,
-            last_line,
-        )
-        .await
+        run(self.argv(event), environment(event), &json, &name, self.timeout, last_line).await
     }
 }
 
@@ -185,32 +175,14 @@ fn environment(event: &ActionEvent) -> Vec<(&'static str, String)> {
         ("HEARTPROBE_ACTION", event.action.name().to_owned()),
         ("HEARTPROBE_GROUP", event.group.clone()),
         ("HEARTPROBE_TARGET", event.target.clone()),
-        (
-            "HEARTPROBE_SERVICE",
-            event.service.clone().unwrap_or_default(),
-        ),
-        (
-            "HEARTPROBE_ADDRESS",
-            event.address.map(|ip| ip.to_string()).unwrap_or_default(),
-        ),
-        (
-            "HEARTPROBE_FROM",
-            event.from.map_or("", ReportedState::name).to_owned(),
-        ),
+        ("HEARTPROBE_SERVICE", event.service.clone().unwrap_or_default()),
+        ("HEARTPROBE_ADDRESS", event.address.map(|ip| ip.to_string()).unwrap_or_default()),
+        ("HEARTPROBE_FROM", event.from.map_or("", ReportedState::name).to_owned()),
         ("HEARTPROBE_TO", event.to.name().to_owned()),
         ("HEARTPROBE_CAUSE", event.cause.clone()),
-        (
-            "HEARTPROBE_CAUSE_KIND",
-            event.cause_kind().map_or("", CauseKind::name).to_owned(),
-        ),
+        ("HEARTPROBE_CAUSE_KIND", event.cause_kind().map_or("", CauseKind::name).to_owned()),
         ("HEARTPROBE_EXPLANATION", event.explanation()),
-        (
-            "HEARTPROBE_TOKEN",
-            event
-                .token
-                .map(|token| token.to_string())
-                .unwrap_or_default(),
-        ),
+        ("HEARTPROBE_TOKEN", event.token.map(|token| token.to_string()).unwrap_or_default()),
     ];
     if let Some(notice) = &event.incident {
         let incident = &notice.report;
@@ -223,10 +195,7 @@ fn environment(event: &ActionEvent) -> Vec<(&'static str, String)> {
             ("HEARTPROBE_SUMMARY", incident.summary.clone()),
             ("HEARTPROBE_URL", incident.url.clone()),
             ("HEARTPROBE_UPDATE", notice.update.to_string()),
-            (
-                "HEARTPROBE_OUTPUT",
-                notice.output.clone().unwrap_or_default(),
-            ),
+            ("HEARTPROBE_OUTPUT", notice.output.clone().unwrap_or_default()),
         ]);
     }
     variables
@@ -242,16 +211,8 @@ mod tests {
     use super::*;
 
     fn order() -> ActionEvent {
-        let subject = Subject::Target(TargetId {
-            group: "web".into(),
-            target: "web-3".into(),
-        });
-        ActionEvent::new(
-            "restart",
-            ActionPhase::Start,
-            &subject,
-            SystemTime::UNIX_EPOCH,
-        )
+        let subject = Subject::Target(TargetId { group: "web".into(), target: "web-3".into() });
+        ActionEvent::new("restart", ActionPhase::Start, &subject, SystemTime::UNIX_EPOCH)
     }
 
     fn shell(script: &str, timeout: Duration) -> ActionCommand {
@@ -267,25 +228,17 @@ mod tests {
     async fn program_gets_environment_and_input() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("told");
-        let script = format!(
-            "echo $HEARTPROBE_ACTION $HEARTPROBE_TARGET >{0}; cat >>{0}",
-            file.display()
-        );
+        let script =
+            format!("echo $HEARTPROBE_ACTION $HEARTPROBE_TARGET >{0}; cat >>{0}", file.display());
         let mut event = order();
-        shell(&script, Duration::from_secs(20))
-            .carry_out(&event, None)
-            .await
-            .unwrap();
+        shell(&script, Duration::from_secs(20)).carry_out(&event, None).await.unwrap();
         let told = fs::read_to_string(file).unwrap();
         let (line, json) = told.split_once('\n').unwrap();
         assert_eq!(line, "start web-3");
         assert_eq!(serde_json::from_str::<ActionEvent>(json).unwrap(), event);
         event.action = ActionPhase::End;
         let fails = shell("exit 3", Duration::from_secs(20));
-        fails
-            .carry_out(&event, None)
-            .await
-            .expect("nothing is run at the end");
+        fails.carry_out(&event, None).await.expect("nothing is run at the end");
         event.action = ActionPhase::Start;
         let error = fails.carry_out(&event, None).await.unwrap_err();
         assert_eq!(error.to_string(), "sh failed: exit status: 3");
@@ -299,10 +252,7 @@ mod tests {
             ("echo warning >&2; echo declined", true, Some("declined")),
             ("seq 5000; echo denied >&2; exit 255", true, Some("denied")),
         ] {
-            let command = ActionCommand {
-                shows_output,
-                ..shell(script, Duration::from_secs(20))
-            };
+            let command = ActionCommand { shows_output, ..shell(script, Duration::from_secs(20)) };
             let context = DeliveryContext::default();
             let result = command.deliver(&order(), &context).await;
             assert_eq!(result.is_err(), script.contains("exit"));
@@ -320,9 +270,8 @@ mod tests {
         };
         for (end, timeout) in [("true", 20_000), ("sleep 100", 300)] {
             let script = format!("sleep 100 & echo $! >{}; {end}", file.display());
-            let result = shell(&script, Duration::from_millis(timeout))
-                .carry_out(&order(), None)
-                .await;
+            let result =
+                shell(&script, Duration::from_millis(timeout)).carry_out(&order(), None).await;
             assert_eq!(result.is_ok(), end == "true", "{result:?}");
             let pid = fs::read_to_string(&file).unwrap();
             while !is_gone(&pid) {

@@ -73,15 +73,8 @@ impl ActionKind for DnsZone {
     }
 
     fn describe(&self, event: &ActionEvent) -> Result<String, ActionError> {
-        let with = if event.action == ActionPhase::Start {
-            "without"
-        } else {
-            "with"
-        };
-        Ok(format!(
-            "{}.{} is answered {with} it",
-            event.group, self.zone
-        ))
+        let with = if event.action == ActionPhase::Start { "without" } else { "with" };
+        Ok(format!("{}.{} is answered {with} it", event.group, self.zone))
     }
 
     fn server(&self, context: ServerContext) -> Option<Task<'static, ()>> {
@@ -92,13 +85,7 @@ impl ActionKind for DnsZone {
 impl DnsZone {
     /// Answers questions until it is dropped.
     async fn serve(self, context: ServerContext) {
-        let ServerContext {
-            rule,
-            live,
-            restored,
-            targets: rule_targets,
-            ..
-        } = context;
+        let ServerContext { rule, live, restored, targets: rule_targets, .. } = context;
         let addresses = Arc::<LatestGroupAddresses>::default();
         let name = &rule.name;
         let datagrams = async {
@@ -109,11 +96,7 @@ impl DnsZone {
             let listener = listen(name, self.listen, TcpListener::bind).await;
             self.answer_streams(&listener, &addresses).await;
         };
-        tokio::join!(
-            datagrams,
-            streams,
-            follow(&rule, &live, restored, &rule_targets, &addresses)
-        );
+        tokio::join!(datagrams, streams, follow(&rule, &live, restored, &rule_targets, &addresses));
     }
 
     async fn answer_datagrams(&self, socket: &UdpSocket, addresses: &LatestGroupAddresses) {
@@ -231,10 +214,7 @@ impl DnsZone {
             // subset.
             let first = usize::from(question.metadata.id) * STRIDE % found.len();
             let (last, first) = found.split_at(first);
-            let some = first
-                .iter()
-                .chain(last)
-                .take(RECORDS / (name.len() + RECORD));
+            let some = first.iter().chain(last).take(RECORDS / (name.len() + RECORD));
             let record =
                 |&&address: &&IpAddr| Record::from_rdata(name.clone(), ttl, address.into());
             answer.add_answers(some.map(record));
@@ -249,11 +229,7 @@ impl DnsZone {
         } else {
             answer.add_authority(authority);
         }
-        if below == 0 || group.is_some() {
-            ResponseCode::NoError
-        } else {
-            ResponseCode::NXDomain
-        }
+        if below == 0 || group.is_some() { ResponseCode::NoError } else { ResponseCode::NXDomain }
     }
 }
 
@@ -276,10 +252,7 @@ async fn follow(
         let before = seen.as_ref().map(|(_, rule_targets)| rule_targets.clone());
         let latest = rule_targets.load_full();
         let decided = latest.as_ref().and_then(|targets| targets.fleet.clone());
-        let now = (
-            decided.unwrap_or(fleet),
-            latest.or(before).unwrap_or_else(|| restored.clone()),
-        );
+        let now = (decided.unwrap_or(fleet), latest.or(before).unwrap_or_else(|| restored.clone()));
         let is_same = |(fleet, rule_targets): &(Arc<Fleet>, Arc<RuleTargets>)| {
             Arc::ptr_eq(fleet, &now.0) && Arc::ptr_eq(rule_targets, &now.1)
         };

@@ -117,11 +117,7 @@ impl ActionKind for RenderedFile {
     }
 
     fn describe(&self, event: &ActionEvent) -> Result<String, ActionError> {
-        let with = if event.action == ActionPhase::Start {
-            "without"
-        } else {
-            "with"
-        };
+        let with = if event.action == ActionPhase::Start { "without" } else { "with" };
         Ok(format!("{} is written {with} it", self.path.display()))
     }
 
@@ -166,11 +162,7 @@ impl RenderedFile {
                 group: group.name.to_string(),
                 target: id.target.to_string(),
                 address: ip.to_string(),
-                host: if ip.is_ipv6() {
-                    format!("[{ip}]")
-                } else {
-                    ip.to_string()
-                },
+                host: if ip.is_ipv6() { format!("[{ip}]") } else { ip.to_string() },
                 labels: label_texts(fleet.all_labels_of(target)),
                 state: state(index).name(),
             };
@@ -192,11 +184,7 @@ impl RenderedFile {
 
     /// Adds advice about the most common mistake to a template error.
     fn advise(&self, error: ActionError) -> ActionError {
-        if self.values.is_empty() {
-            ActionError::MissingValues(error.into())
-        } else {
-            error
-        }
+        if self.values.is_empty() { ActionError::MissingValues(error.into()) } else { error }
     }
 
     async fn run_reload(&self, rule: &str) -> Result<(), ActionError> {
@@ -205,14 +193,7 @@ impl RenderedFile {
 
     /// Keeps the file up to date until this is dropped. After its rule was removed, everyone is in service in the last version.
     pub(crate) async fn follow(self, context: ServerContext) {
-        let ServerContext {
-            rule,
-            live,
-            targets: rule_targets,
-            metrics,
-            failure,
-            ..
-        } = context;
+        let ServerContext { rule, live, targets: rule_targets, metrics, failure, .. } = context;
         let this = Arc::new(self);
         let mut seen: Option<FileInputs> = None;
         let mut needs_reload = false;
@@ -236,11 +217,7 @@ impl RenderedFile {
                 rule_targets,
                 at: Instant::now(),
             };
-            let pause = if needs_reload {
-                WRITE_INTERVAL
-            } else {
-                COMPARE_INTERVAL
-            };
+            let pause = if needs_reload { WRITE_INTERVAL } else { COMPARE_INTERVAL };
             if seen
                 .as_ref()
                 .is_some_and(|before| before.is_same(&now) && before.at.elapsed() < pause)
@@ -325,14 +302,8 @@ impl RenderedFile {
         fleet: &Fleet,
         targets: &RuleTargets,
     ) -> bool {
-        let verdicts = RuleVerdicts {
-            rule,
-            overview: &live.overview(),
-            now: clock::monotonic(),
-        };
-        let mut covered = fleet
-            .iter()
-            .filter(|(_, target)| rule.scope.contains(fleet, target));
+        let verdicts = RuleVerdicts { rule, overview: &live.overview(), now: clock::monotonic() };
+        let mut covered = fleet.iter().filter(|(_, target)| rule.scope.contains(fleet, target));
         self.path.exists()
             && covered.any(|(index, target)| {
                 let is_up =

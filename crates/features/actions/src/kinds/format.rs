@@ -61,10 +61,7 @@ struct Entry<'a> {
 
 impl<'a> Entry<'a> {
     fn of(event: &'a ActionEvent) -> Option<Self> {
-        Some(Self {
-            action: event.action,
-            notice: event.incident.as_deref()?,
-        })
+        Some(Self { action: event.action, notice: event.incident.as_deref()? })
     }
 
     /// Returns the word that it begins with.
@@ -173,17 +170,10 @@ impl MessageFormat {
     fn lines(&self, entry: &Entry<'_>) -> String {
         let (text, url) = (entry.text(), &entry.notice.report.url);
         let escaped = match self {
-            Self::Slack => text
-                .replace('&', "&amp;")
-                .replace('<', "&lt;")
-                .replace('>', "&gt;"),
+            Self::Slack => text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"),
             Self::Discord => {
                 let escaped = text.chars().flat_map(|char| {
-                    "\\*_~`|<[#"
-                        .contains(char)
-                        .then_some('\\')
-                        .into_iter()
-                        .chain([char])
+                    "\\*_~`|<[#".contains(char).then_some('\\').into_iter().chain([char])
                 });
                 escaped.collect()
             }

@@ -165,9 +165,7 @@ impl Haproxy {
     }
 
     async fn ask(&self, command: &str) -> Result<String, ActionError> {
-        self.send(command)
-            .await
-            .map_err(|error| self.unreachable(error))
+        self.send(command).await.map_err(|error| self.unreachable(error))
     }
 
     fn unreachable(&self, error: io::Error) -> ActionError {

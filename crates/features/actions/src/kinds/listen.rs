@@ -25,10 +25,7 @@ pub async fn listen<T, F: Future<Output = io::Result<T>>>(
                 tracing::debug!(rule, "action {rule}: cannot listen on {at}: {error}");
             }
             Err(error) => {
-                tracing::warn!(
-                    rule,
-                    "action {rule}: cannot listen on {at}: {error}; trying again"
-                );
+                tracing::warn!(rule, "action {rule}: cannot listen on {at}: {error}; trying again");
                 is_logged = true;
             }
         }

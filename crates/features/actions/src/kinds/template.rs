@@ -39,10 +39,7 @@ fn environment<'source>() -> Environment<'source> {
     let mut environment = Environment::new();
     // A line that has only a tag leaves no empty line behind.
     let mut syntax = SyntaxConfig::builder();
-    syntax
-        .trim_blocks(true)
-        .lstrip_blocks(true)
-        .keep_trailing_newline(true);
+    syntax.trim_blocks(true).lstrip_blocks(true).keep_trailing_newline(true);
     if let Ok(syntax) = syntax.build() {
         environment.set_syntax(syntax);
     }

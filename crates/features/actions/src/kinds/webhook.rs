@@ -74,10 +74,8 @@ impl WebhookSecret {
     /// # Errors
     /// If it is something else. The message does not contain it.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let secret = text
-            .trim()
-            .strip_prefix(PREFIX)
-            .and_then(|secret| STANDARD.decode(secret).ok());
+        let secret =
+            text.trim().strip_prefix(PREFIX).and_then(|secret| STANDARD.decode(secret).ok());
         let secret = secret.filter(|secret| SIZES.contains(&secret.len()));
         secret.map(Self).ok_or_else(|| {
             let (least, most) = (SIZES.start(), SIZES.end());
@@ -128,11 +126,7 @@ impl ActionKind for Webhook {
         event: &'a ActionEvent,
         _: &'a DeliveryContext,
     ) -> Task<'a, Result<AdminState, DeliveryError>> {
-        Box::pin(async move {
-            self.send(slice::from_ref(event))
-                .await
-                .map(|()| AdminState::Ready)
-        })
+        Box::pin(async move { self.send(slice::from_ref(event)).await.map(|()| AdminState::Ready) })
     }
 
     fn identity(&self) -> Option<&Template> {
@@ -193,15 +187,12 @@ impl Webhook {
             .header("webhook-timestamp", timestamp);
         if !self.secrets.is_empty() {
             let signatures = self.secrets.iter();
-            let signatures: Vec<_> = signatures
-                .map(|secret| secret.sign(&id, timestamp, &body))
-                .collect();
+            let signatures: Vec<_> =
+                signatures.map(|secret| secret.sign(&id, timestamp, &body)).collect();
             request = request.header("webhook-signature", signatures.join(" "));
         }
         let mut request = request.body(body.into()).map_err(ActionError::Request)?;
-        let of_format = format
-            .map(|format| format.headers(events))
-            .unwrap_or_default();
+        let of_format = format.map(|format| format.headers(events)).unwrap_or_default();
         for (name, value) in of_format.iter().chain(&self.headers) {
             request.headers_mut().insert(name, value.clone());
         }
@@ -285,18 +276,10 @@ mod tests {
     #[test]
     fn messages_are_signed_as_receivers_expect() {
         let secret = WebhookSecret::parse("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\n").unwrap();
-        let signature = secret.sign(
-            "msg_p5jXN8AQM9LWM0D4loKWxJek",
-            1_614_265_330,
-            r#"{"test": 2432232314}"#,
-        );
+        let signature =
+            secret.sign("msg_p5jXN8AQM9LWM0D4loKWxJek", 1_614_265_330, r#"{"test": 2432232314}"#);
         assert_eq!(signature, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=");
-        for wrong in [
-            "",
-            "MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw",
-            "whsec_AAAA",
-            "whsec_%",
-        ] {
+        for wrong in ["", "MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw", "whsec_AAAA", "whsec_%"] {
             assert!(WebhookSecret::parse(wrong).is_err(), "{wrong}");
         }
     }

@@ -52,11 +52,7 @@ pub enum FailureKind {
 
 impl DeliveryError {
     pub(crate) const fn new(kind: FailureKind, message: String) -> Self {
-        Self {
-            kind,
-            message,
-            quote: String::new(),
-        }
+        Self { kind, message, quote: String::new() }
     }
 
     /// Adds the body of the receiver's response.
@@ -156,9 +152,7 @@ mod tests {
             (503, "Thu, 01 Jan 2026 00:02:00 GMT", after(120)),
             (503, "Wed, 31 Dec 2025 00:00:00 GMT", after(0)),
         ] {
-            let response = Response::builder()
-                .status(status)
-                .header(RETRY_AFTER, header);
+            let response = Response::builder().status(status).header(RETRY_AFTER, header);
             let kind = FailureKind::of_response(&response.body(()).unwrap(), now);
             assert_eq!(kind, expected, "{status} {header}");
         }

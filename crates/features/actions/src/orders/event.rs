@@ -214,23 +214,15 @@ impl ActionEvent {
 
     /// Returns whether it is about an incident that has ended.
     pub fn is_final(&self) -> bool {
-        self.incident
-            .as_ref()
-            .is_some_and(|notice| notice.report.ended.is_some())
+        self.incident.as_ref().is_some_and(|notice| notice.report.ended.is_some())
     }
 
     /// Returns the target, service or incident that the order is about.
     pub fn subject(&self) -> Subject {
-        let target = TargetId {
-            group: Arc::from(&*self.group),
-            target: Arc::from(&*self.target),
-        };
+        let target = TargetId { group: Arc::from(&*self.group), target: Arc::from(&*self.target) };
         match &self.service {
             None => Subject::Target(target),
-            Some(service) => Subject::Service(ServiceId {
-                target,
-                service: Arc::from(&**service),
-            }),
+            Some(service) => Subject::Service(ServiceId { target, service: Arc::from(&**service) }),
         }
     }
 }
@@ -241,22 +233,11 @@ mod tests {
 
     #[test]
     fn reported_states_are_stored_as_their_names() {
-        let others = [
-            ReportedState::Maintenance,
-            ReportedState::Lossy,
-            ReportedState::Removed,
-        ];
-        for state in State::ALL
-            .into_iter()
-            .map(ReportedState::from)
-            .chain(others)
-        {
+        let others = [ReportedState::Maintenance, ReportedState::Lossy, ReportedState::Removed];
+        for state in State::ALL.into_iter().map(ReportedState::from).chain(others) {
             let stored = format!("\"{}\"", state.name());
             assert_eq!(serde_json::to_string(&state).unwrap(), stored);
-            assert_eq!(
-                serde_json::from_str::<ReportedState>(&stored).unwrap(),
-                state
-            );
+            assert_eq!(serde_json::from_str::<ReportedState>(&stored).unwrap(), state);
         }
     }
 }

@@ -62,10 +62,7 @@ impl Pace {
     /// Returns how many requests a quota allows at `now`.
     pub fn tokens(&self, quota: Option<Quota>, now: Moment) -> usize {
         quota.map_or(usize::MAX, |Quota { burst, interval }| {
-            let used = self
-                .refilled
-                .since(now)
-                .div_ceil(interval.as_nanos() as u64);
+            let used = self.refilled.since(now).div_ceil(interval.as_nanos() as u64);
             u64::from(burst).saturating_sub(used) as usize
         })
     }
@@ -141,10 +138,7 @@ mod tests {
         pace.start(None, at(0));
         assert_eq!(pace.allowance(at(0)), usize::MAX);
         for _ in 0..8 {
-            pace.finish(
-                Err(FailureKind::Throttled(Some(Duration::from_secs(30)))),
-                at(0),
-            );
+            pace.finish(Err(FailureKind::Throttled(Some(Duration::from_secs(30)))), at(0));
         }
         assert_eq!([29, 30].map(|now| pace.allowance(at(now))), [0, 1]);
         pace.start(None, at(30));

@@ -230,11 +230,7 @@ impl SharedOrders {
                 return false;
             }
         }
-        let change = OrdersChange {
-            is_own: true,
-            heard,
-            orders: Arc::new(orders),
-        };
+        let change = OrdersChange { is_own: true, heard, orders: Arc::new(orders) };
         self.change(&mut known, change);
         true
     }
@@ -262,11 +258,7 @@ impl SharedOrders {
                 }
             }
             _ => {
-                let change = OrdersChange {
-                    is_own: false,
-                    heard,
-                    orders: Arc::new(orders),
-                };
+                let change = OrdersChange { is_own: false, heard, orders: Arc::new(orders) };
                 self.change(&mut known, change);
             }
         }
@@ -304,8 +296,7 @@ impl SharedOrders {
 
     /// Returns whether any monitor has seen the end of the incident that a rule knows as `subject`.
     pub fn is_final(&self, rule: &str, subject: Subject) -> bool {
-        self.get(rule, subject)
-            .is_some_and(|orders| orders.is_final())
+        self.get(rule, subject).is_some_and(|orders| orders.is_final())
     }
 
     /// Returns the orders of a rule for one subject.
@@ -392,10 +383,7 @@ mod tests {
     use super::*;
 
     fn orders(target: &str, action: ActionPhase, at: u64) -> TargetOrders {
-        let id = TargetId {
-            group: "web".into(),
-            target: target.into(),
-        };
+        let id = TargetId { group: "web".into(), target: target.into() };
         TargetOrders {
             newest: ActionEvent::new("drain", action, &Subject::Target(id), SystemTime::now()),
             waiting: VecDeque::new(),
@@ -420,11 +408,7 @@ mod tests {
         let (mut told, mut seen) = (0, 0);
         one.merge(orders("a", ActionPhase::Start, u64::MAX - 9));
         one.record(orders("b", ActionPhase::Start, 0), Moment(0));
-        let is_own: Vec<bool> = one
-            .changes(&mut seen)
-            .iter()
-            .map(|change| change.is_own)
-            .collect();
+        let is_own: Vec<bool> = one.changes(&mut seen).iter().map(|change| change.is_own).collect();
         assert_eq!(is_own, [false, true]);
         let pass_on = |told: &mut u64| {
             let changes = one.changes(told);

@@ -61,10 +61,7 @@ fn orders_for_a_target_are_retried_in_order() {
     orders.add(order("a", End, 2), Moment(0));
     orders.add(order("b", Start, 3), Moment(0));
     assert_eq!(ids(&orders.start(9, |_| true, Moment(0))), ["1", "3"]);
-    assert!(
-        orders.start(9, |_| true, Moment(SECOND)).is_empty(),
-        "both are being carried out"
-    );
+    assert!(orders.start(9, |_| true, Moment(SECOND)).is_empty(), "both are being carried out");
     let [a, b] = ["a", "b"].map(|target| order(target, Start, 0).subject());
     let finish = |orders: &mut Orders, subject, result, now| {
         orders.finish(subject, result, None, 1.0, Moment(now * SECOND))
@@ -74,10 +71,7 @@ fn orders_for_a_target_are_retried_in_order() {
     assert!(orders.start(9, |_| true, Moment(2 * SECOND - 1)).is_empty());
     assert_eq!(ids(&orders.start(9, |_| true, Moment(2 * SECOND))), ["1"]);
     assert_eq!(finish(&mut orders, &a, FAILED, 2), OrderFate::Failed);
-    assert!(
-        orders.start(9, |_| true, Moment(4 * SECOND - 1)).is_empty(),
-        "twice as long"
-    );
+    assert!(orders.start(9, |_| true, Moment(4 * SECOND - 1)).is_empty(), "twice as long");
     assert_eq!(ids(&orders.start(9, |_| true, Moment(4 * SECOND))), ["1"]);
     assert_eq!(finish(&mut orders, &a, Ok(()), 5), OrderFate::Done);
     assert_eq!(ids(&orders.start(9, |_| true, Moment(5 * SECOND))), ["2"]);
@@ -128,10 +122,7 @@ fn nothing_begins_late_for_a_target_that_is_up_again() {
     // Its labels change while the receiver does not answer: what was done with the old ones is ended in any case.
     orders.add(order("a", Start, 5), now);
     orders.add(order("a", End, 6), now);
-    assert_eq!(
-        orders.finish(&subject, FAILED, None, 1.0, now),
-        OrderFate::Failed
-    );
+    assert_eq!(orders.finish(&subject, FAILED, None, 1.0, now), OrderFate::Failed);
     let later = Moment(SECOND);
     assert_eq!(ids(&orders.start(1, |_| true, later)), ["4"]);
     orders.finish(&subject, Ok(()), None, 1.0, now);
@@ -160,9 +151,7 @@ fn nothing_begins_late_for_a_target_that_is_up_again() {
 fn waiting_orders_are_bounded_and_expire() {
     use ActionPhase::Start;
     let mut orders = Orders::new(4, true);
-    let dropped: usize = (0..10)
-        .map(|time| orders.add(order("a", Start, time), Moment(0)))
-        .sum();
+    let dropped: usize = (0..10).map(|time| orders.add(order("a", Start, time), Moment(0))).sum();
     assert_eq!(dropped, 6);
     let subject = order("a", Start, 0).subject();
     let (mut now, mut attempts) = (Moment(0), 0);
@@ -221,10 +210,7 @@ fn next_leader_continues_with_the_orders() {
         accepted_by: None,
         has_failed: false,
     };
-    assert!(
-        !next.take_over(again, None, Moment(SECOND)),
-        "it is being carried out"
-    );
+    assert!(!next.take_over(again, None, Moment(SECOND)), "it is being carried out");
     next.finish(&started[0].subject(), Ok(()), None, 0.0, Moment(SECOND));
     assert!(next.take_changes()[0].is_done());
     assert!(next.newest(&started[0].subject()).is_none());
@@ -251,25 +237,13 @@ fn orders_survive_a_restart() {
         loaded
     };
     let mut loaded = load(None);
-    assert_eq!(
-        ids(&loaded.start(9, |_| true, Moment(0))),
-        ["2"],
-        "it had not succeeded"
-    );
+    assert_eq!(ids(&loaded.start(9, |_| true, Moment(0))), ["2"], "it had not succeeded");
     assert_eq!(active(&loaded).len(), 2);
     let mut repeated = load(Some(Duration::ZERO));
     assert_eq!(ids(&repeated.start(9, |_| true, Moment(0))), ["1", "2"]);
     repeated.finish(&subject, Ok(()), every, 0.0, Moment(0));
-    assert!(
-        repeated
-            .start(9, |_| true, Moment(10 * SECOND - 1))
-            .is_empty()
-    );
-    assert_eq!(
-        ids(&repeated.start(9, |_| true, Moment(10 * SECOND))),
-        ["1"],
-        "it still holds"
-    );
+    assert!(repeated.start(9, |_| true, Moment(10 * SECOND - 1)).is_empty());
+    assert_eq!(ids(&repeated.start(9, |_| true, Moment(10 * SECOND))), ["1"], "it still holds");
 }
 
 #[test]

@@ -41,9 +41,7 @@ impl Announcer for AnnouncedOrders<'_> {
             orders => orders.as_carried(maintenance),
         });
         // Orders for a host with very many labels stay with their monitor.
-        messages
-            .filter(|message| message.len() <= Ballot::MOST_BYTES)
-            .collect()
+        messages.filter(|message| message.len() <= Ballot::MOST_BYTES).collect()
     }
 
     fn changed(&mut self) -> BoxFuture<'_, ()> {
@@ -117,9 +115,7 @@ pub(crate) mod tests {
         let plain = |announcer: &mut dyn Announcer| {
             let mut ids = Vec::new();
             for message in announcer.news(&maintenance) {
-                other
-                    .hear(&TopicMessage::parse(0, &message).unwrap())
-                    .unwrap();
+                other.hear(&TopicMessage::parse(0, &message).unwrap()).unwrap();
                 let orders = json_message::decode::<TargetOrders>(ORDERS, &message);
                 ids.extend(orders.map(|orders| orders.unwrap().newest.target));
             }

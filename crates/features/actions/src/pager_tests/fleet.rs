@@ -23,11 +23,8 @@ pub struct Layout {
 
 impl Layout {
     pub fn new(hosts: u32) -> Self {
-        let mut layout = Self {
-            racks: hosts / RACK,
-            sites: (hosts / 10_000).max(3),
-            whole: Fleet::default(),
-        };
+        let mut layout =
+            Self { racks: hosts / RACK, sites: (hosts / 10_000).max(3), whole: Fleet::default() };
         layout.whole = layout.build();
         layout
     }
@@ -88,16 +85,9 @@ impl Layout {
 
     fn build(&self) -> Fleet {
         let names = || ROLES.into_iter().chain(["switch", "router", "scaled"]);
-        let group = |name: &str| Group {
-            name: name.into(),
-            labels: [].into(),
-            gone: false,
-            min_up: None,
-        };
-        let mut fleet = Fleet {
-            groups: names().map(group).collect(),
-            ..Fleet::default()
-        };
+        let group =
+            |name: &str| Group { name: name.into(), labels: [].into(), gone: false, min_up: None };
+        let mut fleet = Fleet { groups: names().map(group).collect(), ..Fleet::default() };
         let (mut sets, mut classes) = (LabelSets::default(), std::collections::HashMap::new());
         for host in 0..self.scaled().end {
             let (group, parent) = (self.group_of(host), self.parent_of(host));
@@ -119,9 +109,7 @@ impl Layout {
                 name: Name::Given(host.to_string().into()),
                 address: Some((self.address_of(host), 4862).into()),
                 labels: sets.number(
-                    &labels
-                        .map(|(name, value)| (name.into(), value.to_string().into()))
-                        .collect(),
+                    &labels.map(|(name, value)| (name.into(), value.to_string().into())).collect(),
                 ),
                 class,
                 origin: Origin::Listed,

@@ -62,11 +62,7 @@ impl Score {
 impl fmt::Display for Score {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let percent = |counts: &Counts, pages| {
-            format!(
-                "{:.1} % of {}",
-                100.0 * counts.within(pages),
-                counts.0.len()
-            )
+            format!("{:.1} % of {}", 100.0 * counts.within(pages), counts.0.len())
         };
         write!(
             f,
@@ -98,41 +94,28 @@ impl<'a> Reading<'a> {
     fn new((time, text): &'a Page) -> Self {
         let (scope, rest) = text.split_once(": ").unwrap();
         let is_single = !scope.contains('=') && !["fleet", "other"].contains(&scope);
-        let names = rest
-            .split_once("; affected: ")
-            .or(rest.split_once("; newest: "));
+        let names = rest.split_once("; affected: ").or(rest.split_once("; newest: "));
         let names = match names.and_then(|(_, names)| names.split("; ").next()) {
             _ if is_single => scope.rsplit(' ').next().unwrap(),
             Some(names) if names.ends_with(" more") => names.rsplit_once(" and ").unwrap().0,
             names => names.unwrap_or_default(),
         };
         let state = rest.split("; ").next().unwrap();
-        let count = state
-            .split(' ')
-            .find_map(|word| word.replace(',', "").parse().ok());
+        let count = state.split(' ').find_map(|word| word.replace(',', "").parse().ok());
         Self {
             time: *time,
             text,
             scope: if is_single { "" } else { scope },
             count: count.unwrap_or(1),
-            named: names
-                .split([',', ' '])
-                .filter_map(|name| name.parse().ok())
-                .collect(),
+            named: names.split([',', ' ']).filter_map(|name| name.parse().ok()).collect(),
         }
     }
 
     /// Returns whether its hosts are half of those that other outages had left of its scope.
     fn is_half_of_the_rest(&self) -> bool {
         let total = self.text.rsplit("; ").next().unwrap();
-        let total = total
-            .strip_suffix(" down now")
-            .unwrap_or_default()
-            .replace(',', "");
-        let numbers: Vec<usize> = total
-            .split(' ')
-            .filter_map(|word| word.parse().ok())
-            .collect();
+        let total = total.strip_suffix(" down now").unwrap_or_default().replace(',', "");
+        let numbers: Vec<usize> = total.split(' ').filter_map(|word| word.parse().ok()).collect();
         matches!(numbers[..], [down, size] if size >= RACK as usize && self.count >= size - down)
     }
 
@@ -145,23 +128,19 @@ impl<'a> Reading<'a> {
     }
 
     fn has_in_scope(&self, layout: &Layout, host: u32) -> bool {
-        self.scope
-            .split(',')
-            .all(|label| match label.split_once('=') {
-                None => label == "fleet",
-                Some(("group", group)) => layout.group_of(host) == group,
-                Some(("network", prefix)) => {
-                    let prefix = prefix.trim_end_matches("0.0/16").trim_end_matches("0/24");
-                    layout.address_of(host).to_string().starts_with(prefix)
-                }
-                Some(("parent", parent)) => {
-                    std::iter::successors(Some(host), |&child| layout.parent_of(child))
-                        .any(|ancestor| parent.ends_with(&format!("/{ancestor}")))
-                }
-                Some((name, value)) => layout
-                    .labels_of(host)
-                    .contains(&(name, value.parse().unwrap())),
-            })
+        self.scope.split(',').all(|label| match label.split_once('=') {
+            None => label == "fleet",
+            Some(("group", group)) => layout.group_of(host) == group,
+            Some(("network", prefix)) => {
+                let prefix = prefix.trim_end_matches("0.0/16").trim_end_matches("0/24");
+                layout.address_of(host).to_string().starts_with(prefix)
+            }
+            Some(("parent", parent)) => {
+                std::iter::successors(Some(host), |&child| layout.parent_of(child))
+                    .any(|ancestor| parent.ends_with(&format!("/{ancestor}")))
+            }
+            Some((name, value)) => layout.labels_of(host).contains(&(name, value.parse().unwrap())),
+        })
     }
 }
 
@@ -188,10 +167,7 @@ fn cause_of(week: &Week, page: &Reading<'_>) -> Option<usize> {
         let is_due = cause.sort != Sort::Reboot
             && cause.strikes.iter().any(|(time, hosts)| {
                 BACKOFF_DEADLINE.contains(&page.time.saturating_sub(*time))
-                    && page
-                        .named
-                        .first()
-                        .is_some_and(|first| hosts.contains(first))
+                    && page.named.first().is_some_and(|first| hosts.contains(first))
             });
         (all > 0).then_some((is_due, fresh, all, at))
     };
@@ -202,42 +178,30 @@ fn cause_of(week: &Week, page: &Reading<'_>) -> Option<usize> {
 
 pub fn score(week: &Week, pages: &[Page]) -> Score {
     let pages: Vec<_> = pages.iter().map(Reading::new).collect();
-    let mut score = Score {
-        pages: pages.len(),
-        ..Score::default()
-    };
+    let mut score = Score { pages: pages.len(), ..Score::default() };
     let mut pages_by_cause = vec![Vec::new(); week.causes.len()];
     // The first page is that of the start without history, for the stale inventory.
     for page in &pages[1..] {
         match cause_of(week, page) {
             Some(cause) => pages_by_cause[cause].push(page),
-            None => score.faults.push(format!(
-                "no cause for the page at {}: {}",
-                page.time, page.text
-            )),
+            None => {
+                score.faults.push(format!("no cause for the page at {}: {}", page.time, page.text))
+            }
         }
     }
-    for (cause, cause_pages) in week
-        .causes
-        .iter()
-        .zip(&pages_by_cause)
-        .filter(|(cause, _)| !cause.strikes.is_empty())
+    for (cause, cause_pages) in
+        week.causes.iter().zip(&pages_by_cause).filter(|(cause, _)| !cause.strikes.is_empty())
     {
         match cause.sort {
             Sort::Reboot => {
                 // Other outages can leave so little of a rack that a small batch must page by rule 3.
-                let pages = cause_pages
-                    .iter()
-                    .filter(|page| !page.is_half_of_the_rest());
+                let pages = cause_pages.iter().filter(|page| !page.is_half_of_the_rest());
                 score.reboots.0.push(pages.count() + 1);
             }
             Sort::Single | Sort::Stuck => {}
             Sort::Racks => {
                 score.racks.0.push(cause_pages.len());
-                score
-                    .five_racks
-                    .0
-                    .extend((cause.strikes.len() == 5).then_some(cause_pages.len()));
+                score.five_racks.0.extend((cause.strikes.len() == 5).then_some(cause_pages.len()));
             }
             Sort::Steps => score.shared.0.push(cause_pages.len()),
             Sort::Rack | Sort::Site | Sort::Burst => {

@@ -45,10 +45,8 @@ impl Pagers {
     }
 
     pub fn received(&self) -> impl Iterator<Item = (String, &[Page])> {
-        let formats = self
-            .formats
-            .iter()
-            .map(|(format, pages)| (format!("{format:?}"), &pages[..]));
+        let formats =
+            self.formats.iter().map(|(format, pages)| (format!("{format:?}"), &pages[..]));
         formats.chain([("the shipped rules".to_owned(), &self.by_rules[..])])
     }
 
@@ -56,26 +54,19 @@ impl Pagers {
         let board = IncidentBoard::default();
         board.publish(changes.opened.clone(), Vec::new());
         let (orders, severities) = (Orders::new(8, true), [Severity::Critical]);
-        for event in Notices::default().due(
-            &self.rule,
-            &severities,
-            &board.current(),
-            &orders,
-            Moment(0),
-        ) {
+        for event in
+            Notices::default().due(&self.rule, &severities, &board.current(), &orders, Moment(0))
+        {
             for (format, pages) in &mut self.formats {
-                let body = format
-                    .body(std::slice::from_ref(&event), UNIX_EPOCH)
-                    .unwrap();
+                let body = format.body(std::slice::from_ref(&event), UNIX_EPOCH).unwrap();
                 pages.push((second, shown_text(format, &body)));
             }
         }
         for incident in &changes.opened {
             let alert = alert_of(incident);
             let group_by = between(ROUTES, "group_by: [", "]").split(", ");
-            let group: Vec<_> = group_by
-                .map(|name| alert.get(name).cloned().unwrap_or_default())
-                .collect();
+            let group: Vec<_> =
+                group_by.map(|name| alert.get(name).cloned().unwrap_or_default()).collect();
             if alert["severity"] == "critical" {
                 if self.firing.values().all(|other| *other != group) {
                     self.by_rules.push((second, incident.summary.clone()));
@@ -111,12 +102,7 @@ fn shown_text(format: &MessageFormat, body: &str) -> String {
         MessageFormat::Alertmanager => sentence(&body[0]["annotations"]["summary"]),
         _ => sentence(&body),
     };
-    text.unwrap()
-        .trim_start_matches("CRITICAL ")
-        .lines()
-        .next()
-        .unwrap()
-        .to_owned()
+    text.unwrap().trim_start_matches("CRITICAL ").lines().next().unwrap().to_owned()
 }
 
 /// Returns the labels of the one shipped rule that selects an incident. The rules themselves
@@ -136,23 +122,13 @@ fn alert_of(incident: &Incident) -> BTreeMap<String, String> {
         let matchers = between(rule, "heartprobe_incident_affected{", "}");
         matchers.split(", ").all(|matcher| {
             let (name, value) = matcher.split_once("=\"").unwrap_or_default();
-            let label = labels
-                .get(name.trim_end_matches('!'))
-                .map_or("", String::as_str);
+            let label = labels.get(name.trim_end_matches('!')).map_or("", String::as_str);
             !name.is_empty() && (label == value.trim_end_matches('"')) != name.ends_with('!')
         })
     };
-    let [rule] = RULES
-        .split("- alert: ")
-        .skip(1)
-        .filter(selects)
-        .collect::<Vec<_>>()[..]
-    else {
+    let [rule] = RULES.split("- alert: ").skip(1).filter(selects).collect::<Vec<_>>()[..] else {
         panic!("not exactly one rule selects {labels:?}");
     };
-    labels.insert(
-        "alertname".to_owned(),
-        rule.lines().next().unwrap().to_owned(),
-    );
+    labels.insert("alertname".to_owned(), rule.lines().next().unwrap().to_owned());
     labels
 }

@@ -119,13 +119,7 @@ impl Week {
             end,
         });
         for (time, hosts) in steps {
-            self.strikes.push(Strike {
-                time,
-                cause,
-                hosts,
-                end,
-                service,
-            });
+            self.strikes.push(Strike { time, cause, hosts, end, service });
         }
     }
 
@@ -156,10 +150,8 @@ impl Week {
             self.random.random_range(0..self.layout.sites),
         );
         let role = ROLES[self.random.random_range(0..ROLES.len())];
-        let (pause, length) = (
-            self.random.random_range(20..90),
-            self.random.random_range(900..6 * 3_600),
-        );
+        let (pause, length) =
+            (self.random.random_range(20..90), self.random.random_range(900..6 * 3_600));
         let whole = |rack: u32| (rack * RACK..(rack + 1) * RACK).collect::<Vec<_>>();
         let in_steps = |hosts: &[u32], ends: &[usize]| {
             let ends: Vec<_> = ends.iter().map(|&end| end.min(hosts.len())).collect();
@@ -176,17 +168,11 @@ impl Week {
                     .filter(|&host| self.layout.site_of(host) == site);
                 (Sort::Site, vec![(time, hosts.collect())])
             }
-            3 => (
-                Sort::Burst,
-                in_steps(&self.servers(|_, host| host / RACK == rack), &[0, 16]),
-            ),
+            3 => (Sort::Burst, in_steps(&self.servers(|_, host| host / RACK == rack), &[0, 16])),
             // A power cut takes hosts that share nothing.
             4 => {
                 let count = self.random.random_range(6..30);
-                (
-                    Sort::Burst,
-                    in_steps(&self.servers(|_, _| true), &[0, count]),
-                )
+                (Sort::Burst, in_steps(&self.servers(|_, _| true), &[0, count]))
             }
             5 => {
                 let has = |layout: &Layout, host| {
@@ -199,10 +185,7 @@ impl Week {
                 let first = self.servers(|_, host| host / RACK == rack)[..4].to_vec();
                 (
                     Sort::Steps,
-                    vec![
-                        (time, first),
-                        (time + self.random.random_range(20..600), whole(rack)),
-                    ],
+                    vec![(time, first), (time + self.random.random_range(20..600), whole(rack))],
                 )
             }
             7 => {
@@ -233,14 +216,10 @@ impl Week {
         if self.random.random_bool(0.5) {
             hosts.sort_unstable();
         }
-        let (at_once, length) = (
-            [1, 5, 5, 10][self.random.random_range(0..4)],
-            self.random.random_range(45..240),
-        );
-        let (stuck, period) = (
-            self.random.random_range(0..hosts.len()),
-            length + self.random.random_range(10..60),
-        );
+        let (at_once, length) =
+            ([1, 5, 5, 10][self.random.random_range(0..4)], self.random.random_range(45..240));
+        let (stuck, period) =
+            (self.random.random_range(0..hosts.len()), length + self.random.random_range(10..60));
         let cause = self.causes.len();
         self.cause(
             Sort::Reboot,
@@ -254,13 +233,7 @@ impl Week {
                 self.cause(Sort::Stuck, vec![(time, hosts)], time + DAY / 2, false);
             } else {
                 let end = time + self.random.random_range(length * 3 / 4..length);
-                self.strikes.push(Strike {
-                    time,
-                    cause,
-                    hosts,
-                    end,
-                    service: false,
-                });
+                self.strikes.push(Strike { time, cause, hosts, end, service: false });
             }
         }
     }
@@ -289,11 +262,7 @@ impl Week {
     fn outage(&mut self, host: u32, time: Range<u64>, service: bool) {
         self.outages.push(Outage {
             host: TargetIndex(host),
-            kind: if service {
-                IncidentKind::Service
-            } else {
-                IncidentKind::Down
-            },
+            kind: if service { IncidentKind::Service } else { IncidentKind::Down },
             service: service.then(|| "app".into()),
             start: time.start * 1_000,
             end: Some(time.end * 1_000),
@@ -308,14 +277,7 @@ impl Week {
             back[outage.host.get()] = END;
         }
         self.strikes.sort_by_key(|strike| strike.time);
-        for Strike {
-            time,
-            cause,
-            mut hosts,
-            end,
-            service,
-        } in std::mem::take(&mut self.strikes)
-        {
+        for Strike { time, cause, mut hosts, end, service } in std::mem::take(&mut self.strikes) {
             // A relapse within `resolve_after` is the same outage, and by design no new page.
             let is_well =
                 |host: &u32| back[*host as usize] == 0 || back[*host as usize] + 330 < time;
@@ -323,9 +285,8 @@ impl Week {
             *start = time.min(*start);
             if *sort == Sort::Reboot {
                 // It goes on with the next host of its group that is up.
-                let group = (hosts[0]..)
-                    .step_by(ROLES.len())
-                    .map(|host| host % self.layout.router(0));
+                let group =
+                    (hosts[0]..).step_by(ROLES.len()).map(|host| host % self.layout.router(0));
                 let mut group = group.take(250).filter(|host| host % RACK != 0);
                 hosts = group.find(is_well).into_iter().collect();
             } else if matches!(sort, Sort::Single | Sort::Stuck) {

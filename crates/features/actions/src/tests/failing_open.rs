@@ -11,10 +11,7 @@ fn with(at_most: u8, states: &[ReportedState]) -> Pool {
 }
 
 fn half() -> Pool {
-    with(
-        50,
-        &[Dead.into(), Zombie.into(), ReportedState::Maintenance],
-    )
+    with(50, &[Dead.into(), Zombie.into(), ReportedState::Maintenance])
 }
 
 /// The rule of the guide, which leaves dead hosts to HAProxy.

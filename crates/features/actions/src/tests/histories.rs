@@ -73,20 +73,12 @@ fn window_neither_takes_nor_ends_the_action_of_another_host() {
                 in_window ^= *step == Step::ToggleWindow;
                 let dead = (0..3).filter(|&host| is_dead[host]);
                 for host in dead.clone().map(|host| host.to_string()) {
-                    assert!(
-                        active.contains(&host) || !before.contains(&host),
-                        "{steps:?}"
-                    );
+                    assert!(active.contains(&host) || !before.contains(&host), "{steps:?}");
                 }
                 let due = dead.filter(|&host| host > 0 || !in_window);
-                let served = due
-                    .clone()
-                    .filter(|host| active.contains(&host.to_string()));
+                let served = due.clone().filter(|host| active.contains(&host.to_string()));
                 let places = rule.limits.limit(size as usize);
-                assert!(
-                    served.count() >= due.count().min(places),
-                    "{steps:?}: {active:?}"
-                );
+                assert!(served.count() >= due.count().min(places), "{steps:?}: {active:?}");
                 before = active;
             }
         }
@@ -95,18 +87,10 @@ fn window_neither_takes_nor_ends_the_action_of_another_host() {
 
 #[test]
 fn drained_zombie_returns_only_when_its_service_is_heard() {
-    let unheard = [
-        [Pending, Pending],
-        [Up, Pending],
-        [Up, Unknown],
-        [Up, Dead],
-        [Unknown, Unknown],
-    ];
+    let unheard =
+        [[Pending, Pending], [Up, Pending], [Up, Unknown], [Up, Dead], [Unknown, Unknown]];
     for rule in [balancer(), haproxy(), command(&["undo"])] {
-        for (first, second) in unheard
-            .iter()
-            .flat_map(|first| unheard.map(|next| (*first, next)))
-        {
+        for (first, second) in unheard.iter().flat_map(|first| unheard.map(|next| (*first, next))) {
             for is_killed in [false, true] {
                 let mut pool = Pool::sized(4, rule.clone());
                 pool.set(0, [Zombie, Dead]);
@@ -213,15 +197,11 @@ fn hosts_of_an_unread_list_stay_drained() {
     pool.set(5, [Critical, Critical]);
     assert_eq!(pool.active(20), ["3", "4", "5"]);
     pool.restart();
-    let unread = UnreadList {
-        group: "web".into(),
-        source: "web.json".into(),
-        is_loading: true,
-    };
-    pool.actor.live.fleet.store(Arc::new(Fleet {
-        unread: [unread].into(),
-        ..fleet("web", 1, Probe::Heartprobe)
-    }));
+    let unread = UnreadList { group: "web".into(), source: "web.json".into(), is_loading: true };
+    pool.actor
+        .live
+        .fleet
+        .store(Arc::new(Fleet { unread: [unread].into(), ..fleet("web", 1, Probe::Heartprobe) }));
     assert_eq!(pool.active(60), ["3", "4", "5"]);
     let without_one = fleet("web", 5, Probe::Heartprobe);
     pool.actor.live.fleet.store(without_one.into());
@@ -287,14 +267,9 @@ fn later_window_does_not_take_the_place_of_an_earlier_one() {
 fn excluded(pool: &mut Pool, group: &str, size: u32) -> Vec<u32> {
     pool.starts(1);
     let subject = |host: u32| {
-        Subject::Target(TargetId {
-            group: group.into(),
-            target: host.to_string().into(),
-        })
+        Subject::Target(TargetId { group: group.into(), target: host.to_string().into() })
     };
-    (0..size)
-        .filter(|&host| pool.targets().excludes(&subject(host)))
-        .collect()
+    (0..size).filter(|&host| pool.targets().excludes(&subject(host))).collect()
 }
 
 #[test]
@@ -302,10 +277,7 @@ fn new_host_serves_only_after_its_services_are_heard() {
     let mut pool = Pool::sized(4, balancer());
     pool.set(0, [Zombie, Dead]);
     pool.starts(1);
-    pool.actor
-        .live
-        .fleet
-        .store(fleet("web", 5, Probe::Heartprobe).into());
+    pool.actor.live.fleet.store(fleet("web", 5, Probe::Heartprobe).into());
     pool.set_side_service(4, Up);
     for states in [[Pending, Pending], [Up, Pending], [Zombie, Dead]] {
         pool.set(4, states);
@@ -320,10 +292,7 @@ fn new_host_serves_only_after_its_services_are_heard() {
 fn new_host_serves_if_no_other_is_up() {
     let mut pool = Pool::sized(2, balancer());
     pool.starts(1);
-    pool.actor
-        .live
-        .fleet
-        .store(fleet("web", 3, Probe::Heartprobe).into());
+    pool.actor.live.fleet.store(fleet("web", 3, Probe::Heartprobe).into());
     assert_eq!(excluded(&mut pool, "web", 3), [2]);
     (0..2).for_each(|host| pool.set(host, [Zombie, Dead]));
     assert_eq!(excluded(&mut pool, "web", 3), [0; 0]);
@@ -357,10 +326,7 @@ fn renamed_group_keeps_only_its_zombie_out() {
         if is_new_rule {
             pool.replace_rule(rule);
         }
-        pool.actor
-            .live
-            .fleet
-            .store(fleet("shop", 4, Probe::Heartprobe).into());
+        pool.actor.live.fleet.store(fleet("shop", 4, Probe::Heartprobe).into());
         for states in [[Pending, Pending], [Up, Pending]] {
             (0..4).for_each(|host| pool.set(host, states));
             assert_eq!(excluded(&mut pool, "shop", 4), [1]);
@@ -370,11 +336,9 @@ fn renamed_group_keeps_only_its_zombie_out() {
 
 #[test]
 fn changed_rule_keeps_its_zombie_out_unless_it_drops_that_state() {
-    for (states, expected) in [
-        (&[Dead, Zombie][..], &["1"][..]),
-        (&[Zombie], &["1"]),
-        (&[Dead], &[]),
-    ] {
+    for (states, expected) in
+        [(&[Dead, Zombie][..], &["1"][..]), (&[Zombie], &["1"]), (&[Dead], &[])]
+    {
         let mut pool = Pool::new(balancer());
         pool.set(1, [Zombie, Dead]);
         assert_eq!(pool.active(1), ["1"]);

@@ -24,10 +24,7 @@ pub struct Pool {
 pub fn rule(action: Action) -> ActionRule {
     ActionRule {
         states: vec![Dead.into(), Zombie.into()],
-        scope: Scope {
-            groups: vec!["web".into()],
-            ..Scope::default()
-        },
+        scope: Scope { groups: vec!["web".into()], ..Scope::default() },
         ..ActionRule::sample("act", Trigger::Verdicts, action)
     }
 }
@@ -60,20 +57,12 @@ pub fn fleet(name: &str, size: u32, probe: Probe) -> Fleet {
     let switch = |host: u32| format!("switch-{host}");
     let class = |host| Class {
         probe,
-        parents: [TargetId {
-            group: "switches".into(),
-            target: switch(host).into(),
-        }]
-        .into(),
+        parents: [TargetId { group: "switches".into(), target: switch(host).into() }].into(),
         ..Class::default()
     };
     let target = |number: u32| {
         let (host, is_switch) = (number % ROOM, number >= ROOM);
-        let name = if is_switch {
-            switch(host)
-        } else {
-            host.to_string()
-        };
+        let name = if is_switch { switch(host) } else { host.to_string() };
         (host < size).then(|| Target {
             name: Name::Given(name.into()),
             class: ClassIndex(number.min(ROOM) as u16),
@@ -83,22 +72,13 @@ pub fn fleet(name: &str, size: u32, probe: Probe) -> Fleet {
     };
     let service = |number: u32| {
         let (host, name) = (number % ROOM, ["app", "logs"][(number / ROOM) as usize]);
-        let policy = SessionPolicy {
-            timeout: 0,
-            interval: 0,
-            critical_after: 2,
-        };
+        let policy = SessionPolicy { timeout: 0, interval: 0, critical_after: 2 };
         let identity = [host.into(), number.into()];
         (host < size).then(|| Service::new(TargetIndex(host), name.into(), identity, policy))
     };
-    let switches = Class {
-        group: 1,
-        ..Class::default()
-    };
-    let group = |name: &str| Group {
-        name: name.into(),
-        ..fleet_of([None; HOSTS]).groups.remove(0)
-    };
+    let switches = Class { group: 1, ..Class::default() };
+    let group =
+        |name: &str| Group { name: name.into(), ..fleet_of([None; HOSTS]).groups.remove(0) };
     Fleet {
         groups: vec![group(name), group("switches")],
         classes: (0..ROOM).map(class).chain([switches]).collect(),
@@ -124,15 +104,8 @@ impl Pool {
     fn of(fleet: Fleet, rule: ActionRule) -> Self {
         let mut actor = Actor::new(&rule.into(), Vec::new());
         actor.runner.leads = true;
-        actor.live = Live::new(
-            Table::in_memory(4 * ROOM).unwrap().into(),
-            2 * ROOM as usize,
-            1,
-        );
-        let pool = Self {
-            actor,
-            now: Moment(100_000 * MS),
-        };
+        actor.live = Live::new(Table::in_memory(4 * ROOM).unwrap().into(), 2 * ROOM as usize, 1);
+        let pool = Self { actor, now: Moment(100_000 * MS) };
         for (_, service) in fleet.services().filter(|(index, _)| index.0 < ROOM) {
             pool.set(service.target.0, [Up, Up]);
             pool.set_side_service(service.target.0, Up);
@@ -144,10 +117,7 @@ impl Pool {
     /// Continues with the saved orders alone, as after a kill that has lost all verdicts.
     pub fn restart(&mut self) {
         let (orders, shared) = (self.actor.runner.save(), Arc::<SharedOrders>::default());
-        orders
-            .into_iter()
-            .flatten()
-            .for_each(|orders| shared.merge(orders));
+        orders.into_iter().flatten().for_each(|orders| shared.merge(orders));
         self.actor.runner = RuleRunner::new(1, self.actor.runner.rule.clone(), shared);
         self.actor.runner.leads = true;
         self.actor.observation.interrupt(self.now);
@@ -248,9 +218,7 @@ impl Pool {
             overview: &self.actor.live.overview(),
             now: self.now,
         };
-        let Action::AgentCheck(check) = &verdicts.rule.action else {
-            unreachable!()
-        };
+        let Action::AgentCheck(check) = &verdicts.rule.action else { unreachable!() };
         let word = check.word_for(verdicts, TargetIndex(host), &self.targets());
         word.unwrap_or_default()
     }

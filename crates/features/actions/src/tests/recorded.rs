@@ -8,24 +8,16 @@ use super::{pool::*, *};
 use crate::board::ActionBoard;
 
 fn host(number: u32) -> TargetId {
-    TargetId {
-        group: "web".into(),
-        target: number.to_string().into(),
-    }
+    TargetId { group: "web".into(), target: number.to_string().into() }
 }
 
 fn steps(pool: &Pool, number: u32) -> Vec<ActionStep> {
-    let records = ActionBoard::of(&pool.actor.live)
-        .log
-        .of_target(&host(number));
+    let records = ActionBoard::of(&pool.actor.live).log.of_target(&host(number));
     records.iter().map(|record| record.step).collect()
 }
 
 fn effects(pool: &Pool, number: u32) -> Vec<String> {
-    let (board, rule) = (
-        ActionBoard::of(&pool.actor.live),
-        &pool.actor.runner.verdicts.effects,
-    );
+    let (board, rule) = (ActionBoard::of(&pool.actor.live), &pool.actor.runner.verdicts.effects);
     board.effects.store(Vec::from_iter(rule.clone()).into());
     let effects = board.effects_on(&host(number), |_| None).into_iter();
     effects.map(|effect| effect.text).collect()
@@ -59,10 +51,7 @@ fn host_that_dns_lists_again_is_not_called_drained() {
     for number in [0, 1] {
         assert_eq!(effects(&pool, number), ["rule act held back by at_most"]);
     }
-    assert_eq!(
-        [0, 1].map(|number| steps(&pool, number)),
-        [vec![Started, Ended], vec![]]
-    );
+    assert_eq!([0, 1].map(|number| steps(&pool, number)), [vec![Started, Ended], vec![]]);
 }
 
 #[test]

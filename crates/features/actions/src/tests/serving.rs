@@ -9,11 +9,7 @@ use super::{pool::*, *};
 fn restarting_host_leaves_after_its_session_and_returns_with_its_service() {
     let mut of_service = balancer();
     of_service.scope.services = vec!["app".into()];
-    for (rule, expected) in [
-        (balancer(), &["2"][..]),
-        (of_service, &["2"]),
-        (command(&[]), &[]),
-    ] {
+    for (rule, expected) in [(balancer(), &["2"][..]), (of_service, &["2"]), (command(&[]), &[])] {
         for host in [Critical, Up] {
             let mut pool = Pool::new(rule.clone());
             pool.set(2, [host, Critical]);
@@ -150,10 +146,7 @@ fn known_dead_host_uses_none_of_the_limit() {
 #[test]
 fn leader_and_follower_say_what_the_limit_holds_back() {
     for leads in [true, false] {
-        let mut pool = Pool::new(ActionRule {
-            wait: Duration::from_secs(5),
-            ..command(&[])
-        });
+        let mut pool = Pool::new(ActionRule { wait: Duration::from_secs(5), ..command(&[]) });
         pool.actor.runner.leads = leads;
         (0..3).for_each(|host| pool.set(host, [Dead, Dead]));
         pool.starts(5);

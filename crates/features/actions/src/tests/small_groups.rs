@@ -27,15 +27,7 @@ fn all_hosts() -> Vec<Host> {
 
 /// Returns one host for each rank.
 fn distinct_hosts() -> Vec<Host> {
-    let conditions = [
-        Is(Up),
-        Is(Critical),
-        Is(Dead),
-        Is(Zombie),
-        Flapping,
-        CutOff,
-        Restarting,
-    ];
+    let conditions = [Is(Up), Is(Critical), Is(Dead), Is(Zombie), Flapping, CutOff, Restarting];
     let hosts = conditions.map(|condition| (condition, false)).into_iter();
     hosts.chain([(Is(Up), true), (Is(Dead), true)]).collect()
 }
@@ -106,25 +98,15 @@ fn broken_promise(group: &[Host], at_most: u8, drained: &[bool]) -> Option<&'sta
     let has_failed = |host: Host| matches!(host.0, Is(Dead | Zombie));
     let is_exempt = |host: Host| host.1 && (has_failed(host) || host.0 == Restarting);
     let takes_place = |&(&host, &is_out): &(&Host, &bool)| is_out && !is_exempt(host);
-    let places = ActionLimits {
-        at_most,
-        per_minute: 60,
-    }
-    .limit(group.len());
+    let places = ActionLimits { at_most, per_minute: 60 }.limit(group.len());
     let promises = if at_most == 100 {
         let matches = |host: Host| host.1 || has_failed(host) || host.0 == Restarting;
         vec![(any(false, &matches), "every matching host is out")]
     } else {
         vec![
             (!drained.contains(&false), "one host stays in service"),
-            (
-                group.iter().zip(drained).filter(takes_place).count() > places,
-                "at_most holds",
-            ),
-            (
-                exists(&is_up) && !any(false, &is_up),
-                "a host that is up stays in service",
-            ),
+            (group.iter().zip(drained).filter(takes_place).count() > places, "at_most holds"),
+            (exists(&is_up) && !any(false, &is_up), "a host that is up stays in service"),
             (
                 !exists(&may_be_up) && any(true, &|host| !is_exempt(host) && host.0 != Is(Dead)),
                 "only dead hosts are drained while no host is up",

@@ -17,10 +17,7 @@ use crate::{
 };
 
 /// Clients usually wait for 10 s. The server closes a connection that nobody uses.
-const LIMITS: Limits = Limits {
-    answer: Duration::from_secs(8),
-    idle: Duration::from_mins(1),
-};
+const LIMITS: Limits = Limits { answer: Duration::from_secs(8), idle: Duration::from_mins(1) };
 
 /// How many questions are asked of the database at once.
 const PLACES: usize = 3;
@@ -36,12 +33,7 @@ pub(crate) struct Readers {
 
 impl Readers {
     pub fn new(settings: Arc<ArchiveSettings>, runtime: Handle) -> Self {
-        Self {
-            settings,
-            runtime,
-            places: Semaphore::new(PLACES),
-            spare: Mutex::default(),
-        }
+        Self { settings, runtime, places: Semaphore::new(PLACES), spare: Mutex::default() }
     }
 
     /// Runs a question on the archive's thread.
@@ -67,10 +59,7 @@ impl Readers {
             Ok(Err(error)) => error.to_string(),
             Err(_) => "its settings have just changed; ask again".to_owned(),
         };
-        Err(Problem(
-            StatusCode::SERVICE_UNAVAILABLE,
-            format!("cannot read the archive: {why}"),
-        ))
+        Err(Problem(StatusCode::SERVICE_UNAVAILABLE, format!("cannot read the archive: {why}")))
     }
 
     async fn connection(&self) -> Result<Database, ArchiveError> {
@@ -83,9 +72,6 @@ impl Readers {
     }
 
     fn replace_spare(&self, new: Option<(Database, Instant)>) -> Option<(Database, Instant)> {
-        std::mem::replace(
-            &mut self.spare.lock().unwrap_or_else(PoisonError::into_inner),
-            new,
-        )
+        std::mem::replace(&mut self.spare.lock().unwrap_or_else(PoisonError::into_inner), new)
     }
 }

@@ -74,10 +74,7 @@ impl ReportQuery {
     /// Checks the question at `now`, and returns its period.
     pub fn period(&self, now: u64) -> Result<Period, Problem> {
         let refuse = |what: &str| Err(Problem::bad_request(what.to_owned()));
-        if self
-            .objective
-            .is_some_and(|percent| !(percent > 1.0 && percent < 100.0))
-        {
+        if self.objective.is_some_and(|percent| !(percent > 1.0 && percent < 100.0)) {
             return refuse("objective: expected a percentage above 1 and below 100, such as 99.9");
         }
         if self.by.as_deref().is_some_and(|name| !is_label_name(name)) {
@@ -135,42 +132,25 @@ pub(super) async fn make(
     let [since, until] = [period.time.start, period.time.end].map(|time| time.to_string());
     let (group, limit) = (query.group.unwrap_or_default(), (MAX_ROWS + 1).to_string());
     let by = query.by.as_deref().unwrap_or("cluster");
-    let label = if matches!(by, "cluster" | "group") {
-        ""
-    } else {
-        by
-    };
+    let label = if matches!(by, "cluster" | "group") { "" } else { by };
     let mut tables: [Vec<Sum>; 3] = Default::default();
     for (table, (label, column)) in
-        tables
-            .iter_mut()
-            .zip([("", "cluster"), ("", "group"), (label, by)])
+        tables.iter_mut().zip([("", "cluster"), ("", "group"), (label, by)])
     {
         let parameters = [&*since, &until, &group, label, column, &limit];
-        *table = database
-            .ask(include_str!("../sql/sums.sql"), &parameters)
-            .await?;
+        *table = database.ask(include_str!("../sql/sums.sql"), &parameters).await?;
     }
-    let coverage: Vec<ClusterCoverage> = database
-        .ask(
-            include_str!("../sql/coverage.sql"),
-            &[&since, &until, label],
-        )
-        .await?;
+    let coverage: Vec<ClusterCoverage> =
+        database.ask(include_str!("../sql/coverage.sql"), &[&since, &until, label]).await?;
     let [clusters, mut groups, zones] = tables;
     let mut missing = describe_gaps(&coverage, &clusters, &period.time, label);
     if zones.len().max(groups.len()) > MAX_ROWS {
-        missing.push(format!(
-            "only the {MAX_ROWS} least available zones and groups are listed"
-        ));
+        missing.push(format!("only the {MAX_ROWS} least available zones and groups are listed"));
     }
     groups.sort_by(|one, other| one.name.cmp(&other.name));
     let named = |sums: Vec<Sum>| {
         let row = |sum: Sum| Some((sum.report(query.objective, &period), sum.hosts, sum.name?));
-        sums.into_iter()
-            .filter_map(row)
-            .collect::<Vec<_>>()
-            .into_iter()
+        sums.into_iter().filter_map(row).collect::<Vec<_>>().into_iter()
     };
     let total = clusters.into_iter().next().unwrap_or_default();
     let time = |time| calendar::format(time, &TimeZone::UTC, "%Y-%m-%dT%H:%M:%SZ");
@@ -191,11 +171,7 @@ pub(super) async fn make(
             })
             .collect(),
         zones: named(zones)
-            .map(|(availability, targets, zone)| ZoneAvailability {
-                zone,
-                targets,
-                availability,
-            })
+            .map(|(availability, targets, zone)| ZoneAvailability { zone, targets, availability })
             .collect(),
         targets: Vec::new(),
         incidents: Vec::new(),
@@ -210,13 +186,8 @@ fn describe_gaps(
     time: &Range<u64>,
     label: &str,
 ) -> Vec<String> {
-    let [
-        mut missing,
-        mut silent,
-        mut stale,
-        mut partial,
-        mut unlabelled,
-    ] = <[Vec<String>; 5]>::default();
+    let [mut missing, mut silent, mut stale, mut partial, mut unlabelled] =
+        <[Vec<String>; 5]>::default();
     for cluster in coverage {
         let name = &cluster.name;
         let Some((first, archived)) = cluster.first.zip(cluster.archived) else {
@@ -251,9 +222,7 @@ fn describe_gaps(
         (&without_label, unlabelled),
     ];
     let reasons = reasons.into_iter().filter(|(_, names)| !names.is_empty());
-    reasons
-        .map(|(reason, names)| format!("{reason}: {}", names.join(", ")))
-        .collect()
+    reasons.map(|(reason, names)| format!("{reason}: {}", names.join(", "))).collect()
 }
 
 #[cfg(test)]
@@ -265,12 +234,7 @@ mod tests {
         let now = 10 * DAY + 5;
         let period = |since, until| {
             let [since, until] = [since, until].map(|time| Some(TimeParameter(time)));
-            let period = ReportQuery {
-                since,
-                until,
-                ..ReportQuery::default()
-            }
-            .period(now);
+            let period = ReportQuery { since, until, ..ReportQuery::default() }.period(now);
             period.ok().map(|period| (period.time, period.remaining))
         };
         assert_eq!(period(DAY, 2 * DAY), Some((DAY..2 * DAY, 0)));
@@ -287,12 +251,7 @@ mod tests {
                 ["sin", "stale", 0, 0, false]]"#,
         )
         .unwrap();
-        let sums = [Sum {
-            name: Some("rom".into()),
-            up: 9,
-            unobserved: 1,
-            ..Sum::default()
-        }];
+        let sums = [Sum { name: Some("rom".into()), up: 9, unobserved: 1, ..Sum::default() }];
         let said = describe_gaps(&coverage, &sums, &(0..100), "rack");
         assert_eq!(
             said[..4],

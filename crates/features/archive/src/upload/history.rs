@@ -49,10 +49,7 @@ impl LocalHistory {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
                 history => history?,
             };
-            let is_recorded = history
-                .observed()
-                .length_within(&(now.saturating_sub(1)..now))
-                > 0;
+            let is_recorded = history.observed().length_within(&(now.saturating_sub(1)..now)) > 0;
             let reading = Reading {
                 history: &history,
                 snapshot: &snapshot,

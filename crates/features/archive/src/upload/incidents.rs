@@ -79,12 +79,7 @@ impl IncidentUpload {
         let (database, cluster, board) = (writer.database, writer.cluster, &history.live.incidents);
         let (since, now) = (self.written_until, clock::unix_millis());
         let mut older = Vec::new();
-        if let Some(folder) = board
-            .folder
-            .get()
-            .filter(|_| self.needs_disk(board))
-            .cloned()
-        {
+        if let Some(folder) = board.folder.get().filter(|_| self.needs_disk(board)).cloned() {
             let is_new = move |incident: &Incident| incident.headline.ended >= Some(since);
             let events = history.folder.clone();
             let read = move || {
@@ -95,44 +90,25 @@ impl IncidentUpload {
         }
         let current = board.current();
         let is_unwritten = |incident: &&Arc<Incident>| {
-            self.ended
-                .as_ref()
-                .is_none_or(|ids| !ids.contains(&incident.headline.id))
+            self.ended.as_ref().is_none_or(|ids| !ids.contains(&incident.headline.id))
         };
-        let due = older
-            .iter()
-            .chain(current.ended().filter(is_unwritten))
-            .chain(&current.open);
+        let due = older.iter().chain(current.ended().filter(is_unwritten)).chain(&current.open);
         // One statement must not have an id twice.
-        let due: HashMap<_, _> = due
-            .map(|incident| (&incident.headline.id, incident))
-            .collect();
+        let due: HashMap<_, _> = due.map(|incident| (&incident.headline.id, incident)).collect();
         let due: Vec<_> = due.into_values().collect();
         let send = async |batch: &[&Arc<Incident>]| {
             let items: Vec<_> = batch
                 .iter()
                 .map(|&one| (stored_report(one), &one.groups, one.headline.kind))
                 .collect();
-            database
-                .run(WRITE, &[cluster, &json(&items)?])
-                .await
-                .map(drop)
+            database.run(WRITE, &[cluster, &json(&items)?]).await.map(drop)
         };
         let describe = |incident: &&Arc<Incident>| format!("the incident {}", incident.headline.id);
         writer.in_batches(&due, BATCH, describe, send).await?;
         self.written_until = now.saturating_sub(MARGIN);
-        self.ended = Some(
-            current
-                .ended()
-                .map(|incident| incident.headline.id.clone())
-                .collect(),
-        );
+        self.ended = Some(current.ended().map(|incident| incident.headline.id.clone()).collect());
         if Instant::now() >= self.knows_all_from {
-            let open: Vec<_> = current
-                .open
-                .iter()
-                .map(|incident| &incident.headline.id)
-                .collect();
+            let open: Vec<_> = current.open.iter().map(|incident| &incident.headline.id).collect();
             database.run(END_OTHERS, &[cluster, &json(&open)?]).await?;
         }
         Ok(())

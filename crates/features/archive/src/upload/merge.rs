@@ -39,18 +39,12 @@ impl UploadCoverage {
 
     /// Returns until when a stored outage is known to have lasted.
     fn known_end(&self, stored: &Outage) -> u64 {
-        stored
-            .ended
-            .unwrap_or(self.archived.max(stored.started + 1))
+        stored.ended.unwrap_or(self.archived.max(stored.started + 1))
     }
 
     /// Returns until when a local outage may begin and still be the stored one. An open one lasts through a gap.
     fn reach(&self, stored: &Outage) -> u64 {
-        let next_record = || {
-            self.observed
-                .within(self.known_end(stored)..u64::MAX)
-                .next()
-        };
+        let next_record = || self.observed.within(self.known_end(stored)..u64::MAX).next();
         stored
             .ended
             .unwrap_or_else(|| next_record().map_or(u64::MAX, |record| record.start + DETECTION))
@@ -70,10 +64,8 @@ pub(super) fn merge(
         let (known_end, reach) = (coverage.known_end(old), coverage.reach(old));
         let overlaps =
             |new: &Outage| new.started < reach && new.ended.is_none_or(|end| old.started < end);
-        if let Some((first, last)) = local
-            .iter()
-            .position(overlaps)
-            .zip(local.iter().rposition(overlaps))
+        if let Some((first, last)) =
+            local.iter().position(overlaps).zip(local.iter().rposition(overlaps))
         {
             let new = &mut local[first];
             // Only some monitors may have heard the agent.
@@ -87,18 +79,12 @@ pub(super) fn merge(
             } else if old.started.abs_diff(new.started) < JITTER {
                 new.started = old.started;
             }
-            if old
-                .ended
-                .zip(new.ended)
-                .is_some_and(|(old, new)| old.abs_diff(new) < JITTER)
-            {
+            if old.ended.zip(new.ended).is_some_and(|(old, new)| old.abs_diff(new) < JITTER) {
                 new.ended = old.ended;
             }
             // This monitor stopped recording before the end, and another one went on.
-            if let Some(end) = local[last]
-                .ended
-                .as_mut()
-                .filter(|end| !coverage.has_observed(**end, **end + 1))
+            if let Some(end) =
+                local[last].ended.as_mut().filter(|end| !coverage.has_observed(**end, **end + 1))
             {
                 *end = known_end.max(*end);
             }
@@ -109,10 +95,7 @@ pub(super) fn merge(
             // The verdict is still to come.
             kept.push(old.clone());
         } else if old.started < coverage.since || !coverage.has_observed(old.started, known_end) {
-            kept.push(Outage {
-                ended: Some(known_end),
-                ..old.clone()
-            });
+            kept.push(Outage { ended: Some(known_end), ..old.clone() });
         }
     }
     local.append(&mut kept);
@@ -150,39 +133,20 @@ mod tests {
             periods.iter().map(outage).collect()
         };
         let coverage = UploadCoverage {
-            observed: observed
-                .iter()
-                .map(|(start, end)| start * 1_000..end * 1_000)
-                .collect(),
+            observed: observed.iter().map(|(start, end)| start * 1_000..end * 1_000).collect(),
             since: 100_000,
             archived: 500_000,
         };
         let merged = merge(&outages(stored), outages(local), is_up, &coverage);
         assert_eq!(merged, outages(expected));
-        assert_eq!(
-            merge(&merged, outages(local), is_up, &coverage),
-            merged,
-            "repeated"
-        );
+        assert_eq!(merge(&merged, outages(local), is_up, &coverage), merged, "repeated");
     }
 
     #[test]
     fn record_of_another_monitor_is_the_same_outage() {
         let all = &[(0, 1_000)];
-        check(
-            all,
-            &[(10, 20)],
-            &[(11, 21), (22, 30)],
-            true,
-            &[(10, 21), (22, 30)],
-        );
-        check(
-            all,
-            &[(11, OPEN)],
-            &[(10, 505), (510, OPEN)],
-            false,
-            &[(10, 505), (510, OPEN)],
-        );
+        check(all, &[(10, 20)], &[(11, 21), (22, 30)], true, &[(10, 21), (22, 30)]);
+        check(all, &[(11, OPEN)], &[(10, 505), (510, OPEN)], false, &[(10, 505), (510, OPEN)]);
     }
 
     #[test]
@@ -197,13 +161,7 @@ mod tests {
     #[test]
     fn database_keeps_what_this_monitor_missed() {
         let gap = &[(0, 200), (900, 1_000)];
-        check(
-            gap,
-            &[(150, 300), (400, 410)],
-            &[(150, 200)],
-            true,
-            &[(150, 300), (400, 410)],
-        );
+        check(gap, &[(150, 300), (400, 410)], &[(150, 200)], true, &[(150, 300), (400, 410)]);
     }
 
     #[test]
@@ -215,20 +173,8 @@ mod tests {
     #[test]
     fn filled_gap_corrects_the_database() {
         let all = &[(0, 1_000)];
-        check(
-            all,
-            &[(150, 400)],
-            &[(150, 200), (300, 400)],
-            true,
-            &[(150, 200), (300, 400)],
-        );
-        check(
-            all,
-            &[(50, 60), (150, 160), (170, OPEN)],
-            &[],
-            true,
-            &[(50, 60)],
-        );
+        check(all, &[(150, 400)], &[(150, 200), (300, 400)], true, &[(150, 200), (300, 400)]);
+        check(all, &[(50, 60), (150, 160), (170, OPEN)], &[], true, &[(50, 60)]);
     }
 
     #[test]

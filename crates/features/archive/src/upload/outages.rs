@@ -157,35 +157,23 @@ impl OutageUpload {
             written
         } else {
             let [since, until] = [period.start, period.end].map(|time| time.to_string());
-            let hosts: Vec<TargetId> = writer
-                .database
-                .ask(STORED_HOSTS, &[writer.cluster, &since, &until])
-                .await?;
+            let hosts: Vec<TargetId> =
+                writer.database.ask(STORED_HOSTS, &[writer.cluster, &since, &until]).await?;
             hosts.into_iter().map(|host| (host, None)).collect()
         };
-        let hashes = local
-            .iter()
-            .map(|(id, host)| (id.clone(), Some(self.hasher.hash_one(&host.outages))));
+        let hashes =
+            local.iter().map(|(id, host)| (id.clone(), Some(self.hasher.hash_one(&host.outages))));
         let mut written: HashMap<_, _> = hashes.collect();
         local.retain(|id, _| before.get(id) != written.get(id));
         let vanished = before.into_keys().filter(|id| !written.contains_key(id));
-        let changed: Vec<_> = vanished
-            .map(|id| (id, HostOutages::default()))
-            .chain(local)
-            .collect();
+        let changed: Vec<_> =
+            vanished.map(|id| (id, HostOutages::default())).chain(local).collect();
         let send = async |batch: &[_]| {
             let undecided = write(writer, batch, period, coverage, live).await?;
             written.extend(undecided.into_iter().map(|id| (id, None)));
             Ok(())
         };
-        writer
-            .in_batches(
-                &changed,
-                BATCH,
-                |(id, _)| format!("the outages of {id}"),
-                send,
-            )
-            .await?;
+        writer.in_batches(&changed, BATCH, |(id, _)| format!("the outages of {id}"), send).await?;
         self.written = Some(written);
         Ok(())
     }
@@ -201,10 +189,7 @@ async fn write(
 ) -> Result<Vec<TargetId>, ArchiveError> {
     let (database, cluster, until) = (writer.database, writer.cluster, period.end.to_string());
     let asked = hosts.iter().map(|(id, host)| {
-        let first = host
-            .outages
-            .first()
-            .map_or(u64::MAX, |outage| outage.started);
+        let first = host.outages.first().map_or(u64::MAX, |outage| outage.started);
         (&*id.group, &*id.target, first.min(period.start))
     });
     let asked = json(&asked.collect::<Vec<_>>())?;
@@ -229,22 +214,15 @@ async fn write(
             gone,
         };
         // New rows come first, so that an upload that breaks off loses no outage.
-        let new = merged
-            .iter()
-            .filter(|new| with_start(&stored, new) != Some(new));
+        let new = merged.iter().filter(|new| with_start(&stored, new) != Some(new));
         changes.extend(new.map(|new| change(new, false)));
-        let gone = stored
-            .iter()
-            .filter(|old| with_start(&merged, old).is_none());
+        let gone = stored.iter().filter(|old| with_start(&merged, old).is_none());
         changes.extend(gone.map(|old| change(old, true)));
     }
     drop(overview);
     let describe = |row: &Change<'_>| format!("an outage of {}/{}", row.group_name, row.target);
     let send = async |batch: &[Change<'_>]| {
-        database
-            .run(WRITE, &[cluster, &json(&batch)?])
-            .await
-            .map(drop)
+        database.run(WRITE, &[cluster, &json(&batch)?]).await.map(drop)
     };
     writer.in_batches(&changes, BATCH, describe, send).await?;
     Ok(undecided)

@@ -37,9 +37,7 @@ pub(super) fn to_write(
     coverage: &UploadCoverage,
 ) -> Vec<Range<u64>> {
     let kept = stored.iter().enumerate().filter_map(|(place, period)| {
-        let last_end = coverage
-            .archived
-            .max(period.since + period.recorded.unwrap_or(0));
+        let last_end = coverage.archived.max(period.since + period.recorded.unwrap_or(0));
         let end = stored.get(place + 1).map_or(last_end, |next| next.since);
         let time = period.since..end.min(day.end);
         let estimate = (time.end - time.start) as f64 * period.fraction;
@@ -71,27 +69,19 @@ mod tests {
             fraction: 0.5,
         };
         let coverage = UploadCoverage {
-            observed: observed
-                .iter()
-                .map(|(start, end)| start * HOUR..end * HOUR)
-                .collect(),
+            observed: observed.iter().map(|(start, end)| start * HOUR..end * HOUR).collect(),
             since: since * HOUR,
             archived: 12 * HOUR,
         };
         let stored: Vec<_> = stored.iter().map(period).collect();
         let periods = to_write(&(0..20 * HOUR), &stored, &coverage).into_iter();
-        periods
-            .map(|time| (time.start / HOUR, time.end / HOUR))
-            .collect()
+        periods.map(|time| (time.start / HOUR, time.end / HOUR)).collect()
     }
 
     #[test]
     fn record_that_is_as_full_replaces_the_sums_of_all_earlier_writers() {
         assert_eq!(written(&[], &[(15, 20)], 0), [(0, 20)]);
-        assert_eq!(
-            written(&[(0, Some(5)), (5, Some(1))], &[(0, 20)], 0),
-            [(0, 20)]
-        );
+        assert_eq!(written(&[(0, Some(5)), (5, Some(1))], &[(0, 20)], 0), [(0, 20)]);
         assert_eq!(written(&[(0, None)], &[(6, 20)], 0), [(0, 20)]);
     }
 
@@ -105,9 +95,6 @@ mod tests {
 
     #[test]
     fn sums_that_may_not_be_corrected_remain() {
-        assert_eq!(
-            written(&[(0, Some(1)), (9, Some(3))], &[(0, 20)], 9),
-            [(9, 20)]
-        );
+        assert_eq!(written(&[(0, Some(1)), (9, Some(3))], &[(0, 20)], 9), [(9, 20)]);
     }
 }

@@ -92,16 +92,9 @@ impl SumRow {
 /// Returns the rows of a period.
 pub(super) fn collect(reading: &Reading<'_>) -> Vec<SumRow> {
     let period = &reading.period;
-    let labels = reading
-        .topology
-        .iter()
-        .map(String::as_str)
-        .filter(|&label| label != "group");
-    let mut tables: Vec<(_, HashMap<_, SumRow>)> = [""]
-        .into_iter()
-        .chain(labels)
-        .map(|label| (label, HashMap::new()))
-        .collect();
+    let labels = reading.topology.iter().map(String::as_str).filter(|&label| label != "group");
+    let mut tables: Vec<(_, HashMap<_, SumRow>)> =
+        [""].into_iter().chain(labels).map(|label| (label, HashMap::new())).collect();
     for cohort in reading.history.cohorts(reading.snapshot) {
         let hosts = cohort.targets.len() as u64;
         let mut outages = cohort
@@ -116,19 +109,12 @@ pub(super) fn collect(reading: &Reading<'_>) -> Vec<SumRow> {
             counts_in(0..period.start) && counts_in(period.clone())
         });
         // With their parts on other days.
-        let longest = outages
-            .iter()
-            .map(|outage| outage.downtime)
-            .max()
-            .unwrap_or(0);
+        let longest = outages.iter().map(|outage| outage.downtime).max().unwrap_or(0);
         for (label, rows) in &mut tables {
             let mut before = None;
             for part in &cohort.periods {
                 let value = part.labels.get(label).unwrap_or_default();
-                let cut = value
-                    .char_indices()
-                    .nth(MAX_VALUE)
-                    .map_or(value.len(), |(at, _)| at);
+                let cut = value.char_indices().nth(MAX_VALUE).map_or(value.len(), |(at, _)| at);
                 let key = (part.labels.group(), &value[..cut]);
                 let row = rows.entry(key).or_default();
                 row.add(part.availability.times(hosts));
@@ -162,10 +148,7 @@ pub(super) async fn stored(
     day: &Range<u64>,
 ) -> Result<Vec<StoredPeriod>, ArchiveError> {
     let [start, end] = [day.start, day.end].map(|time| time.to_string());
-    writer
-        .database
-        .ask(STORED, &[writer.cluster, &start, &end])
-        .await
+    writer.database.ask(STORED, &[writer.cluster, &start, &end]).await
 }
 
 /// Replaces the sums of a period, and moves the cursor from `archived` to the period's end.

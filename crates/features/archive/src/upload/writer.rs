@@ -14,9 +14,7 @@ pub(super) const MAX_GROUP: usize = 500;
 /// so that it stays distinct.
 pub(super) fn stored_name(name: &str, max: usize) -> Cow<'_, str> {
     if name.contains('\0') {
-        return stored_name(&name.replace('\0', "\u{fffd}"), max)
-            .into_owned()
-            .into();
+        return stored_name(&name.replace('\0', "\u{fffd}"), max).into_owned().into();
     }
     if name.len() <= max {
         return name.into();
@@ -24,9 +22,7 @@ pub(super) fn stored_name(name: &str, max: usize) -> Cow<'_, str> {
     let hash = digest(&SHA256, name.as_bytes());
     let hash = u64::from_be_bytes(std::array::from_fn(|at| hash.as_ref()[at]));
     let end = format!("...{hash:016x}");
-    [&name[..name.floor_char_boundary(max - end.len())], &end]
-        .concat()
-        .into()
+    [&name[..name.floor_char_boundary(max - end.len())], &end].concat().into()
 }
 
 /// A connection that has claimed a cluster.

@@ -64,13 +64,8 @@ impl JobBoard {
     /// Names the jobs whose last report by UDP was signed with this key.
     pub(crate) fn users_of_key(&self, key: KeyId) -> Vec<String> {
         let table = self.table.load();
-        let users = table
-            .jobs
-            .iter()
-            .filter(|entry| entry.record.key.get() == Some(key));
-        users
-            .map(|entry| format!("job {}", entry.job.id()))
-            .collect()
+        let users = table.jobs.iter().filter(|entry| entry.record.key.get() == Some(key));
+        users.map(|entry| format!("job {}", entry.job.id())).collect()
     }
 
     /// Notes why a request was refused, because scripts rarely show the answer to anybody.
@@ -105,17 +100,8 @@ impl JobBoard {
         });
         if !fate.is_recorded() {
             // With this time, a sender whose clock was set back can try again.
-            let time = (self.clock)()
-                .now
-                .saturating_add(1)
-                .saturating_mul(1_000_000);
-            return (
-                fate,
-                Some(Message {
-                    time,
-                    ..message.refusal(fate)
-                }),
-            );
+            let time = (self.clock)().now.saturating_add(1).saturating_mul(1_000_000);
+            return (fate, Some(Message { time, ..message.refusal(fate) }));
         }
         let ack = |is_saved| Message {
             flags: message.flags & !OUTPUT | if is_saved { 0 } else { UNSAVED },
@@ -166,11 +152,7 @@ impl BeatReceiver for JobBoard {
             return Some((fate, answer));
         };
         let fate = self.receive_part(&part);
-        let answer = if fate.is_recorded() {
-            message.ack()
-        } else {
-            message.refusal(fate)
-        };
+        let answer = if fate.is_recorded() { message.ack() } else { message.refusal(fate) };
         Some((fate, Some(answer)))
     }
 }

@@ -11,10 +11,7 @@ use crate::JobState;
 const START: u64 = 1_767_225_600_000;
 
 fn job(host: Option<&str>, seconds: u64) -> Arc<Job> {
-    Arc::new(Job {
-        host: host.map(Into::into),
-        ..Job::sample("backup", seconds)
-    })
+    Arc::new(Job { host: host.map(Into::into), ..Job::sample("backup", seconds) })
 }
 
 thread_local! {
@@ -27,18 +24,12 @@ fn now() -> u64 {
 
 /// Lets so many ms pass.
 fn wait(time: u64) {
-    CLOCK.set(WallClock {
-        now: now() + time,
-        ..CLOCK.get()
-    });
+    CLOCK.set(WallClock { now: now() + time, ..CLOCK.get() });
 }
 
 /// Starts a monitor in virtual time.
 fn start(jobs: &[Arc<Job>], saved: SavedJobs) -> JobBoard {
-    let board = JobBoard {
-        clock: || CLOCK.get(),
-        ..JobBoard::default()
-    };
+    let board = JobBoard { clock: || CLOCK.get(), ..JobBoard::default() };
     board.configure(jobs, now());
     board.restore(saved, now());
     board.listen(now(), true);
@@ -46,13 +37,7 @@ fn start(jobs: &[Arc<Job>], saved: SavedJobs) -> JobBoard {
 }
 
 fn message(run: u32, sent: u64, outcome: Option<Outcome>) -> Message {
-    RunReport {
-        run,
-        sent,
-        outcome,
-        ..RunReport::default()
-    }
-    .encode([0, 0])
+    RunReport { run, sent, outcome, ..RunReport::default() }.encode([0, 0])
 }
 
 fn send(board: &JobBoard, message: &Message) -> (BeatFate, Option<Message>) {
@@ -61,9 +46,7 @@ fn send(board: &JobBoard, message: &Message) -> (BeatFate, Option<Message>) {
 
 fn succeed(board: &JobBoard, host: &str, run: u32) -> BeatFate {
     let message = message(run, now(), Some(Outcome::SUCCESS));
-    board
-        .receive([identity(host), job_identity("backup")], &message)
-        .0
+    board.receive([identity(host), job_identity("backup")], &message).0
 }
 
 fn state(board: &JobBoard) -> JobState {
@@ -87,20 +70,8 @@ fn report_counts_only_for_the_job_of_its_host() {
     );
     let fates = [("db-1", 1), ("db-2.lon", 2), ("db-2", 3), ("db-3", 4)]
         .map(|(host, run)| succeed(&board, host, run));
-    assert_eq!(
-        fates,
-        [
-            BeatFate::Ok,
-            BeatFate::Ok,
-            BeatFate::Stranger,
-            BeatFate::Stranger
-        ]
-    );
-    let states: Vec<_> = board
-        .readings(START)
-        .iter()
-        .map(|reading| reading.status.state)
-        .collect();
+    assert_eq!(fates, [BeatFate::Ok, BeatFate::Ok, BeatFate::Stranger, BeatFate::Stranger]);
+    let states: Vec<_> = board.readings(START).iter().map(|reading| reading.status.state).collect();
     assert_eq!(states, [JobState::Ok, JobState::Pending, JobState::Ok]);
 }
 
@@ -119,15 +90,7 @@ fn stopped_job_is_found_although_the_monitor_restarts_in_each_period() {
         saved = board.save();
         wait(20_000);
     }
-    assert_eq!(
-        states,
-        [
-            JobState::Ok,
-            JobState::Ok,
-            JobState::Missed,
-            JobState::Missed
-        ]
-    );
+    assert_eq!(states, [JobState::Ok, JobState::Ok, JobState::Missed, JobState::Missed]);
 }
 
 #[test]
@@ -137,11 +100,7 @@ fn new_rhythm_counts_from_the_reload() {
     board.configure(&[job(None, 5)], START + 60_000);
     let reading = board.readings(START + 61_000).remove(0);
     assert_eq!(
-        (
-            reading.status.state,
-            reading.status.due,
-            reading.record.runs().len()
-        ),
+        (reading.status.state, reading.status.due, reading.record.runs().len()),
         (JobState::Ok, START + 65_000, 1)
     );
 }
@@ -153,10 +112,7 @@ fn report_is_acknowledged_once_it_is_saved() {
     assert_eq!(send(&board, &end), (BeatFate::Ok, None));
     assert_eq!(send(&board, &end), (BeatFate::Duplicate, None));
     board.saves.finish(board.version(), false);
-    assert_eq!(
-        send(&board, &end).1.map(|ack| ack.flags & UNSAVED),
-        Some(UNSAVED)
-    );
+    assert_eq!(send(&board, &end).1.map(|ack| ack.flags & UNSAVED), Some(UNSAVED));
     board.saves.finish(board.version(), true);
     assert_eq!(send(&board, &end).1, Some(end.ack()));
 }
@@ -166,24 +122,14 @@ fn output_arrives_in_parts_and_reaches_other_monitors() {
     let [board, peer] = [(); 2].map(|()| start(&[job(None, 5)], SavedJobs::default()));
     let text = "größer ".repeat(113) + "the end";
     let parts = OutputPart::split([0, job_identity("backup")], 7, text.as_bytes());
-    let parts: Vec<_> = parts
-        .map(|part| OutputPart::decode(&part.encode()).unwrap())
-        .collect();
-    assert_eq!(
-        board.receive_part(&parts[0]),
-        BeatFate::Stale,
-        "before its run"
-    );
+    let parts: Vec<_> = parts.map(|part| OutputPart::decode(&part.encode()).unwrap()).collect();
+    assert_eq!(board.receive_part(&parts[0]), BeatFate::Stale, "before its run");
     let mut end = message(7, now(), Some(Outcome::Failed));
     end.flags |= OUTPUT;
     send(&board, &end);
     board.saves.finish(board.version(), true);
     assert_eq!(send(&board, &end).1.unwrap().flags & OUTPUT, 0);
-    assert_eq!(
-        board.receive_part(&parts[1]),
-        BeatFate::Stale,
-        "after a gap"
-    );
+    assert_eq!(board.receive_part(&parts[1]), BeatFate::Stale, "after a gap");
     for part in &parts {
         assert!(board.records()[0].1.awaits_output(now()));
         let fates = [(); 2].map(|()| board.receive_part(part));

@@ -46,9 +46,7 @@ mod tests {
     fn flood_of_one_url_leaves_the_others_alone() {
         let mut limit = RateLimit::default();
         let mut admitted = |subject, second: u64| {
-            (0..100)
-                .filter(|_| limit.admits(subject, Moment(second * 1_000_000_000)))
-                .count()
+            (0..100).filter(|_| limit.admits(subject, Moment(second * 1_000_000_000))).count()
         };
         assert_eq!(
             [

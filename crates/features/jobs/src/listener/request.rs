@@ -49,9 +49,8 @@ const SUCCESSES: &[&str] = &[
 ];
 
 /// Words that report a failure as a value, and as a name unless the value denies it.
-const FAILURES: &[&str] = &[
-    "fail", "failed", "failure", "failures", "err", "error", "errors", "down",
-];
+const FAILURES: &[&str] =
+    &["fail", "failed", "failure", "failures", "err", "error", "errors", "down"];
 const DENIALS: &[&str] = &["0", "false", "no", "none"];
 
 /// What a URL says.
@@ -94,11 +93,7 @@ impl<'a> Request<'a> {
             signal => signal.ok_or(UNKNOWN_SUFFIX),
         };
         let run = parameters(query).find(|&(name, value)| name == "rid" && !value.is_empty());
-        Self {
-            token,
-            signal,
-            run: run.map(|(_, run)| (identity(run) as u32).max(1)),
-        }
+        Self { token, signal, run: run.map(|(_, run)| (identity(run) as u32).max(1)) }
     }
 }
 
@@ -160,10 +155,8 @@ fn may_report_failure(parameter: &str) -> bool {
     let Some((name, value)) = parameter.split_once('=') else {
         return FAILURES.contains(&parameter) || parameter == "start";
     };
-    let is_named = |words: &[&str]| {
-        name.split(['_', '-', '.', ':'])
-            .any(|word| words.contains(&word))
-    };
+    let is_named =
+        |words: &[&str]| name.split(['_', '-', '.', ':']).any(|word| words.contains(&word));
     if TEXTS.contains(&name) || name == "rid" {
         false
     } else if is_named(FAILURES) {
@@ -183,10 +176,8 @@ mod tests {
 
     #[test]
     fn only_a_clear_success_counts_as_one() {
-        let (end, failed) = (
-            |status| Ok(Signal::End(Outcome::Exit(status))),
-            Ok(Signal::End(Outcome::Failed)),
-        );
+        let (end, failed) =
+            (|status| Ok(Signal::End(Outcome::Exit(status))), Ok(Signal::End(Outcome::Failed)));
         for (url, signal) in [
             ("/t", end(0)),
             ("/ping/t/", end(0)),

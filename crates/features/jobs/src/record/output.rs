@@ -50,11 +50,7 @@ impl JobRecord {
     /// Returns whether a run is known and has failed, and neither its output nor that of a later run is kept.
     pub(crate) fn lacks_output_of(&self, id: u32) -> bool {
         let kept = self.output.as_ref().map(|output| output.run);
-        let mut later = self
-            .runs
-            .iter()
-            .rev()
-            .take_while(|run| Some(run.id) != kept);
+        let mut later = self.runs.iter().rev().take_while(|run| Some(run.id) != kept);
         later.any(|run| run.id == id && !run.has_succeeded())
     }
 
@@ -76,10 +72,7 @@ impl JobRecord {
 /// Returns the last kilobyte as lines of text, without escape sequences and control characters.
 fn plain_text(bytes: &[u8]) -> String {
     // The sender may have cut a character in two.
-    let cut = bytes
-        .iter()
-        .take(3)
-        .take_while(|&&byte| byte & 0xc0 == 0x80);
+    let cut = bytes.iter().take(3).take_while(|&&byte| byte & 0xc0 == 0x80);
     let text = output::plain_text(&bytes[cut.count()..]);
     // Replacement characters are longer than the bytes that they replace.
     let start = text.ceil_char_boundary(text.len().saturating_sub(OUTPUT_LENGTH));
@@ -96,10 +89,7 @@ mod tests {
     #[test]
     fn terminal_output_becomes_plain_text() {
         for (bytes, text) in [
-            (
-                &b"\x1b[1;31mfull\x1b(B\x1b[m\r\n\tdisk\x07\0\n"[..],
-                "full\n disk",
-            ),
+            (&b"\x1b[1;31mfull\x1b(B\x1b[m\r\n\tdisk\x07\0\n"[..], "full\n disk"),
             (b"\x1b]0;title\x07a\x1b]8;;url\x1b\\b", "ab"),
             (b"\xa4 10%\r20% \xff", " 10%\n20% \u{fffd}"),
             (b"\x1b]unfinished\nerror", "error"),

@@ -27,10 +27,7 @@ impl JobRecord {
         schedule: &JobSchedule,
         now: u64,
     ) -> Option<u32> {
-        let run = self
-            .runs
-            .iter()
-            .rfind(|run| Some(run.name()) == report.name)?;
+        let run = self.runs.iter().rfind(|run| Some(run.name()) == report.name)?;
         let (ended, outcome) = run.ended?;
         let next = schedule.after_run(run.first(), ended);
         let window = (next.saturating_sub(run.first()) / 2).min(MAX_RETRY_TIME.as_millis() as u64);
@@ -50,14 +47,11 @@ impl JobRecord {
 
     /// Returns the last refused request, unless it is older than the runs that are kept.
     pub(crate) fn refusal(&self) -> Option<&Refusal> {
-        self.refusal
-            .as_ref()
-            .filter(|refusal| refusal.time > self.dropped_at)
+        self.refusal.as_ref().filter(|refusal| refusal.time > self.dropped_at)
     }
 
     /// Returns the refusal of the job's last request, if that was refused.
     pub(crate) fn refusal_since_last_run(&self) -> Option<&Refusal> {
-        self.refusal()
-            .filter(|refusal| refusal.time >= self.newest())
+        self.refusal().filter(|refusal| refusal.time >= self.newest())
     }
 }

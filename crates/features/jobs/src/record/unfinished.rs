@@ -26,9 +26,7 @@ impl JobRecord {
 
     /// Returns whether another monitor's run may have ended here, so long ago that it was dropped.
     pub(super) fn may_have_dropped(&self, run: &Run) -> bool {
-        let horizon = self
-            .dropped_at
-            .saturating_add(CLOCK_ERROR.as_millis() as u64);
+        let horizon = self.dropped_at.saturating_add(CLOCK_ERROR.as_millis() as u64);
         run.last() <= horizon && self.runs.iter().all(|known| known.id != run.id)
     }
 

@@ -28,16 +28,9 @@ fn failed() -> Roster {
     let (roster, (settings, fleet)) = (Roster::default(), read("db-1, db-2"));
     roster.configure(settings, Vec::new(), clock::unix_millis());
     follow(&roster, fleet);
-    let report = HttpReport {
-        random: 1,
-        outcome: Some(Outcome::Failed),
-        ..HttpReport::default()
-    };
+    let report = HttpReport { random: 1, outcome: Some(Outcome::Failed), ..HttpReport::default() };
     let job = roster.board.readings(0).remove(2).job;
-    roster
-        .board
-        .receive_request(job.identity(), report)
-        .unwrap();
+    roster.board.receive_request(job.identity(), report).unwrap();
     roster
 }
 
@@ -46,9 +39,7 @@ fn selected(roster: &Roster) -> Vec<String> {
     let readings = roster.board.readings(clock::unix_millis());
     assert_eq!(readings[0].job.schedule.rhythm.to_string(), "every 2h");
     let selected = readings[2..].iter();
-    selected
-        .map(|one| format!("{} {}", one.job.id(), one.status.state.name()))
-        .collect()
+    selected.map(|one| format!("{} {}", one.job.id(), one.status.state.name())).collect()
 }
 
 #[test]
@@ -65,19 +56,11 @@ fn selector_follows_the_fleet_and_a_host_that_returns_has_its_runs() {
 fn hosts_keep_their_job_after_a_restart_until_all_sources_are_read() {
     let (saved, roster) = (failed().board.save(), Roster::default());
     let (settings, mut fleet) = read("db-3");
-    roster.configure(
-        settings,
-        saved.records.clone().into_iter().collect(),
-        clock::unix_millis(),
-    );
+    roster.configure(settings, saved.records.clone().into_iter().collect(), clock::unix_millis());
     roster.board.restore(saved, clock::unix_millis());
     follow(&roster, Fleet::default());
-    fleet.unread = [UnreadList {
-        group: "db".into(),
-        source: "db.yml".into(),
-        is_loading: false,
-    }]
-    .into();
+    fleet.unread =
+        [UnreadList { group: "db".into(), source: "db.yml".into(), is_loading: false }].into();
     follow(&roster, fleet);
     assert_eq!(selected(&roster), ["db-3/dump pending", "db-1/dump failed"]);
     follow(&roster, read("db-3").1);
@@ -94,10 +77,7 @@ fn window_covers_the_jobs_of_its_hosts_or_those_that_it_names() {
         ("job_name=dump,group=web", &[]),
     ] {
         let roster = failed();
-        let plan = Hosts::parse(hosts, &read("db-1, db-2").1)
-            .unwrap()
-            .plan(None)
-            .unwrap();
+        let plan = Hosts::parse(hosts, &read("db-1, db-2").1).unwrap().plan(None).unwrap();
         let since = SystemTime::now() - Duration::from_mins(1);
         let window = MaintenanceWindow::planned("a".into(), plan, String::new(), since, None);
         let covered = || {
@@ -122,28 +102,13 @@ fn jobs_beyond_the_limit_are_a_finding_that_names_them() {
              jobs: [{more_jobs}{{name: dump, hosts: group=db, every: 1h}}]"
         );
         let mut config = testing::read(&text, &[SECTION]).unwrap();
-        roster.configure(
-            config.features.get(),
-            roster.board.records(),
-            clock::unix_millis(),
-        );
-        follow(
-            &roster,
-            config.take_fleet(|_| None).succeed(&Fleet::default(), &[]),
-        );
+        roster.configure(config.features.get(), roster.board.records(), clock::unix_millis());
+        follow(&roster, config.take_fleet(|_| None).succeed(&Fleet::default(), &[]));
         roster.unwatched(clock::unix_millis() + 60_000)
     };
     let finding = apply("{name: trim, hosts: group=web, every: 1d}, ").unwrap();
-    assert!(
-        finding
-            .summary
-            .starts_with("15535 jobs are not watched (dump, trim)"),
-        "{finding:?}"
-    );
-    assert_eq!(
-        (finding.severity, finding.is_explained),
-        (Severity::Critical, false)
-    );
+    assert!(finding.summary.starts_with("15535 jobs are not watched (dump, trim)"), "{finding:?}");
+    assert_eq!((finding.severity, finding.is_explained), (Severity::Critical, false));
     assert!(roster.unwatched(finding.since).unwrap().is_explained);
     assert_eq!(apply(""), None);
 }
@@ -166,10 +131,8 @@ fn report_under_a_plain_name_counts_for_the_first_listed_host() {
 
 #[test]
 fn namesake_in_another_group_gets_a_warning_and_neither_labels_nor_excuses_the_job() {
-    for (staging, expected) in [
-        ("192.0.2.31", &["prod"][..]),
-        ("192.0.2.32", &["prod", "staging"]),
-    ] {
+    for (staging, expected) in [("192.0.2.31", &["prod"][..]), ("192.0.2.32", &["prod", "staging"])]
+    {
         let text = format!(
             "groups:
 - {{name: staging, targets: [{{name: sql-1, address: {staging}}}]}}
@@ -182,9 +145,8 @@ jobs: [{{name: backup, hosts: group=prod, every: 1h}}]"
         roster.configure(config.features.get(), Vec::new(), now);
         follow(&roster, fleet.clone());
         let targets = roster.board.readings(now)[0].job.targets(&fleet);
-        let groups = targets
-            .iter()
-            .map(|&index| &*fleet.group_of(fleet.target(index).unwrap()).name);
+        let groups =
+            targets.iter().map(|&index| &*fleet.group_of(fleet.target(index).unwrap()).name);
         assert_eq!(groups.collect::<Vec<_>>(), expected);
         assert_eq!(roster.namesakes(now).is_some(), expected.len() == 1);
         roster.configure(Arc::default(), Vec::new(), now);

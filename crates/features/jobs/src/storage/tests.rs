@@ -9,10 +9,7 @@ fn job(number: usize) -> Arc<Job> {
 
 async fn start(folder: &Path, jobs: usize) -> (JobBoard, JobFiles) {
     let board = JobBoard::default();
-    board.configure(
-        &(0..jobs).map(job).collect::<Vec<_>>(),
-        clock::unix_millis(),
-    );
+    board.configure(&(0..jobs).map(job).collect::<Vec<_>>(), clock::unix_millis());
     if let Some(saved) = read(folder).await.in_time().flatten() {
         board.restore(saved, clock::unix_millis());
     }
@@ -23,19 +20,13 @@ fn report(board: &JobBoard, outcome: Outcome) {
     board
         .receive_request(
             job(0).identity(),
-            HttpReport {
-                random: 1,
-                outcome: Some(outcome),
-                ..HttpReport::default()
-            },
+            HttpReport { random: 1, outcome: Some(outcome), ..HttpReport::default() },
         )
         .unwrap();
 }
 
 async fn state_after_restart(folder: &Path) -> JobState {
-    start(folder, 1).await.0.readings(clock::unix_millis())[0]
-        .status
-        .state
+    start(folder, 1).await.0.readings(clock::unix_millis())[0].status.state
 }
 
 /// Keeps this thread from creating the new versions of both files, as a full disk does. Returns the obstacles.
@@ -81,10 +72,7 @@ async fn one_report_among_many_jobs_rewrites_only_the_small_file() {
     files.save(&board, false).unwrap();
     assert_eq!(all(), before);
     let saved = read_files(folder.path()).unwrap();
-    assert_eq!(
-        (saved.records.len(), saved.is_same_boot, saved.was_killed),
-        (FEW + 1, true, true)
-    );
+    assert_eq!((saved.records.len(), saved.is_same_boot, saved.was_killed), (FEW + 1, true, true));
     assert_eq!(state_after_restart(folder.path()).await, JobState::Failed);
 }
 
@@ -101,8 +89,7 @@ async fn file_of_0_2_0_from_the_future_is_read_and_outranks_the_small_file() {
         serde_json::json!({"id": 5, "sent": time, "started": null, "ended": [time, {"exit": 3}]});
     let record = serde_json::json!({"rhythm": "every 1h", "since": time - 1, "last_success": null, "runs": [run], "dropped": time});
     let old = serde_json::json!({"format": 1, "coverage": {"time": {"start": 1, "end": time}, "gaps": []}, "records": {"job-0": record}});
-    ALL.replace(folder.path(), &|file| write!(file, "{old}"))
-        .unwrap();
+    ALL.replace(folder.path(), &|file| write!(file, "{old}")).unwrap();
     let (board, _) = start(folder.path(), 1).await;
     let status = board.readings(clock::unix_millis()).remove(0).status;
     assert_eq!(status.state, JobState::Failed);
@@ -151,10 +138,7 @@ async fn outage_of_an_idle_monitor_survives_a_kill() {
     board.listen(from, false);
     let until = listen(&board, &mut files);
     let saved = read_files(folder.path()).unwrap();
-    assert_eq!(
-        saved.coverage.outages(),
-        std::slice::from_ref(&(from..until))
-    );
+    assert_eq!(saved.coverage.outages(), std::slice::from_ref(&(from..until)));
 }
 
 #[tokio::test]

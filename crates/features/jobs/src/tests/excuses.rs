@@ -8,10 +8,8 @@ fn regular(is_by_http: bool) -> Trial {
     for day in 0..4 {
         let time = day * DAY + 2 * HOUR;
         if is_by_http {
-            job.record
-                .receive_request(None, day as u32 + 1, None, START + time);
-            job.record
-                .receive_request(None, 9, Some(Outcome::SUCCESS), START + time + 20 * MINUTE);
+            job.record.receive_request(None, day as u32 + 1, None, START + time);
+            job.record.receive_request(None, 9, Some(Outcome::SUCCESS), START + time + 20 * MINUTE);
         } else {
             job.run(time, 0);
         }
@@ -50,14 +48,8 @@ fn missing_end_is_excused_only_where_the_job_usually_ends() {
         }
         job.outage(start + after, length);
         let said = job.says(start + 12 * HOUR);
-        assert!(
-            said.starts_with(expected),
-            "{is_by_http} {after} {length}: {said}"
-        );
-        assert!(
-            job.says(start + DAY + HOUR).contains(':'),
-            "the next run is demanded"
-        );
+        assert!(said.starts_with(expected), "{is_by_http} {after} {length}: {said}");
+        assert!(job.says(start + DAY + HOUR).contains(':'), "the next run is demanded");
     }
 }
 
@@ -78,10 +70,7 @@ fn end_is_awaited_if_only_the_start_was_lost() {
     let (mut job, due) = (regular(false), 4 * DAY + 2 * HOUR);
     job.outage(due - MINUTE, 2 * MINUTE);
     assert_eq!(job.says(due + 3 * HOUR), "ok");
-    assert_eq!(
-        job.says(due + 3 * HOUR + MINUTE),
-        "missed: did not start at 02:00 UTC"
-    );
+    assert_eq!(job.says(due + 3 * HOUR + MINUTE), "missed: did not start at 02:00 UTC");
 }
 
 #[test]
@@ -91,12 +80,8 @@ fn time_between_the_last_save_and_a_kill_makes_no_outage_long() {
         job.start(2 * HOUR);
         job.coverage.extend(START + 2 * HOUR, true);
         job.coverage.doubt_end(START + 2 * HOUR + restart, 6_000);
-        job.coverage
-            .extend(START + 2 * HOUR + restart + 1_000, false);
+        job.coverage.extend(START + 2 * HOUR + restart + 1_000, false);
         job.says(5 * HOUR)
     };
-    assert_eq!(
-        [10_000, 20_000].map(after),
-        ["overrun: has run for 3 h", "running"]
-    );
+    assert_eq!([10_000, 20_000].map(after), ["overrun: has run for 3 h", "running"]);
 }

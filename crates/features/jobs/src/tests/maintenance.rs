@@ -4,8 +4,7 @@ use super::*;
 
 impl Trial {
     fn maintain(&mut self, from: u64, until: u64) {
-        self.record
-            .begin_maintenance(&self.schedule, START + from..START + until);
+        self.record.begin_maintenance(&self.schedule, START + from..START + until);
     }
 }
 
@@ -40,11 +39,7 @@ fn excuses_outlast_later_windows() {
     let (mut skipped, mut failed, mut hung) = (nightly(), nightly(), nightly());
     failed.run(DAY + 2 * HOUR, 3);
     hung.start(DAY + 2 * HOUR);
-    for (job, expected) in [
-        (&mut skipped, "ok"),
-        (&mut failed, "ok"),
-        (&mut hung, "running"),
-    ] {
+    for (job, expected) in [(&mut skipped, "ok"), (&mut failed, "ok"), (&mut hung, "running")] {
         for hour in [2, 6, 8, 10] {
             job.maintain(DAY + hour * HOUR, DAY + (hour + 1) * HOUR);
             assert_eq!(job.says(2 * DAY), expected, "hour {hour}");
@@ -68,7 +63,6 @@ fn earlier_failure_lasts_until_a_success() {
 fn monitor_that_was_stopped_learns_of_a_window_that_is_over() {
     let (mut own, mut other) = (nightly(), nightly());
     other.maintain(DAY, DAY + 4 * HOUR);
-    own.record
-        .adopt_maintenance(&own.schedule, &other.record, START + DAY + 5 * HOUR);
+    own.record.adopt_maintenance(&own.schedule, &other.record, START + DAY + 5 * HOUR);
     assert_eq!(own.says(DAY + 5 * HOUR), "ok");
 }

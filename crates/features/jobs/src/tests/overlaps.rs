@@ -19,10 +19,7 @@ fn hanging() -> (Trial, RunReport) {
 #[test]
 fn hung_run_overruns_until_it_ends_also_on_other_monitors() {
     let (mut job, start) = hanging();
-    assert_eq!(
-        [3 * HOUR - 1, 3 * HOUR].map(|time| job.says(time)),
-        ["ok", OVERRUN]
-    );
+    assert_eq!([3 * HOUR - 1, 3 * HOUR].map(|time| job.says(time)), ["ok", OVERRUN]);
     let mut peer = Trial::new(job.schedule.rhythm.clone());
     peer.record.merge(&job.record);
     assert_eq!(peer.says(3 * HOUR), OVERRUN);
@@ -49,13 +46,7 @@ fn reboot_ends_a_run_only_if_the_job_has_one_host() {
     for (has_one_host, unfinished) in [(true, 0), (false, 1)] {
         let mut job = Trial::cron("* * * * *");
         for (run, outcome) in [(1, None), (2, None), (2, SUCCESS)] {
-            let report = RunReport {
-                run,
-                sent: START,
-                outcome,
-                boot: run,
-                ..RunReport::default()
-            };
+            let report = RunReport { run, sent: START, outcome, boot: run, ..RunReport::default() };
             job.record.receive(&report, START);
         }
         job.record.give_up_runs(&job.schedule, has_one_host);
@@ -68,10 +59,8 @@ fn requests_need_run_ids_to_show_a_hung_run() {
     for (names, expected) in [([Some(1), Some(2)], OVERRUN), ([None; 2], "ok")] {
         let mut job = Trial::new(Rhythm::Every(Duration::from_hours(24)));
         job.record.receive_request(names[0], 7, None, START);
-        job.record
-            .receive_request(names[1], 8, None, START + MINUTE);
-        job.record
-            .receive_request(names[1], 9, SUCCESS, START + 2 * MINUTE);
+        job.record.receive_request(names[1], 8, None, START + MINUTE);
+        job.record.receive_request(names[1], 9, SUCCESS, START + 2 * MINUTE);
         assert_eq!(job.says(3 * HOUR), expected);
     }
 }

@@ -16,9 +16,7 @@ fn run_with_a_reused_name_counts_on_all_monitors() {
         };
         by_udp.sent = START + time;
         for (time, outcome) in [(time, None), (time + MINUTE, end)] {
-            by_http
-                .record
-                .receive_request(Some(7), 1, outcome, START + time);
+            by_http.record.receive_request(Some(7), 1, outcome, START + time);
             by_udp.report(time, outcome);
         }
         peer.record.merge(&by_http.record);
@@ -55,10 +53,7 @@ fn failure_wins_if_two_monitors_got_different_results_for_a_run() {
     two.report(MINUTE, FAILURE);
     two.record.merge(&one.record);
     one.record.merge(&two.record);
-    assert_eq!(
-        [one.says(MINUTE), two.says(MINUTE)],
-        ["failed: failed with status 2"; 2]
-    );
+    assert_eq!([one.says(MINUTE), two.says(MINUTE)], ["failed: failed with status 2"; 2]);
 }
 
 #[test]
@@ -67,11 +62,8 @@ fn failure_is_taken_from_a_monitor_whose_clock_is_behind() {
     for minute in 0..30 {
         own.succeed_without_start(minute * MINUTE);
     }
-    behind
-        .record
-        .receive_request(None, 99, FAILURE, START + 30 * MINUTE - 2 * HOUR);
-    own.record
-        .merge(&behind.record.shifted(2 * HOUR.cast_signed()));
+    behind.record.receive_request(None, 99, FAILURE, START + 30 * MINUTE - 2 * HOUR);
+    own.record.merge(&behind.record.shifted(2 * HOUR.cast_signed()));
     assert_eq!(own.says(30 * MINUTE), "failed: failed with status 2");
 }
 
@@ -88,14 +80,8 @@ fn retried_end_is_no_new_run_but_the_next_end_with_its_name_is() {
             (Some(8), FAILURE, 1_000, None),
             (None, FAILURE, 1_000, None),
         ] {
-            let report = crate::board::HttpReport {
-                name,
-                outcome,
-                ..Default::default()
-            };
-            let repeated = job
-                .record
-                .repeated_end(&report, &job.schedule, START + delay);
+            let report = crate::board::HttpReport { name, outcome, ..Default::default() };
+            let repeated = job.record.repeated_end(&report, &job.schedule, START + delay);
             assert_eq!(repeated, expected, "{report:?} after {delay} ms");
         }
     }
@@ -106,10 +92,7 @@ fn refusal_explains_a_missed_run_on_all_monitors() {
     let [mut own, mut peer] = [(); 2].map(|()| Trial::cron("0 * * * *"));
     own.record.refuse("invalid URL", START + HOUR);
     peer.record.merge(&own.record);
-    assert!(
-        peer.says(3 * HOUR)
-            .ends_with("; its last request was refused (invalid URL)")
-    );
+    assert!(peer.says(3 * HOUR).ends_with("; its last request was refused (invalid URL)"));
     peer.run(3 * HOUR, 0);
     assert!(!peer.says(6 * HOUR).contains("refused") && peer.record.refusal().is_some());
     for hour in 4..24 {

@@ -85,10 +85,7 @@ pub(super) async fn get_fleet(
     let now = clock::unix_millis().div_ceil(1_000);
     let times = times(query.since, query.until, now)?;
     let live = &shared.web.exporter.live;
-    let (board, fleet) = (
-        live.extensions.board::<LatencyBoard>(),
-        live.fleet.load_full(),
-    );
+    let (board, fleet) = (live.extensions.board::<LatencyBoard>(), live.fleet.load_full());
     let tier = board.tier_for(&times, now, POINTS);
     let mut page = FleetLatency {
         since: rfc3339(times.start * 1_000),
@@ -99,10 +96,7 @@ pub(super) async fn get_fleet(
     let Some(folder) = board.folder.get().cloned() else {
         return Ok(answer(&page));
     };
-    let (order, skip) = (
-        query.order.unwrap_or(Order::Troubled),
-        query.skip.0 as usize,
-    );
+    let (order, skip) = (query.order.unwrap_or(Order::Troubled), query.skip.0 as usize);
     let unused = unused_addresses(live, &fleet);
     let read = move |_: &Path| {
         let mut members = members(&board, &fleet, &unused);
@@ -111,15 +105,8 @@ pub(super) async fn get_fleet(
             members = worst_at_end(&folder, &members, tier, &times, order)?;
         }
         page.ranked = members.len();
-        (page.graphs, page.damage) = graphs(
-            &board,
-            &folder,
-            &members,
-            tier,
-            &times,
-            order,
-            skip..skip + GRAPHS,
-        )?;
+        (page.graphs, page.damage) =
+            graphs(&board, &folder, &members, tier, &times, order, skip..skip + GRAPHS)?;
         Ok(page)
     };
     Ok(answer(&read_history(&shared, read).await?))
@@ -137,9 +124,7 @@ fn unused_addresses(live: &Live, fleet: &Fleet) -> Vec<TargetId> {
         let is_dead = host.verdict.state() == State::Dead;
         is_dead && host.class.pinged && host.pongs() == 0 && host.target.name == Name::Address
     });
-    let unused: Vec<_> = unused
-        .map(|host| overview.own.fleet.id_of(host.target))
-        .collect();
+    let unused: Vec<_> = unused.map(|host| overview.own.fleet.id_of(host.target)).collect();
     let is_sparse = unused.len() > FEW_UNUSED.max(fleet.len() / 2) && unused.len() < fleet.len();
     if is_sparse { unused } else { Vec::new() }
 }
@@ -152,10 +137,7 @@ fn members(board: &LatencyBoard, fleet: &Fleet, unused: &[TargetId]) -> Vec<Memb
         && hosts().all(|host| board.records_hosts(fleet.class_of(host)))
     {
         let ids = hosts().map(|host| fleet.id_of(host));
-        let member = |id| Member {
-            seems_unused: unused.contains(&id),
-            ..Member::host(&id)
-        };
+        let member = |id| Member { seems_unused: unused.contains(&id), ..Member::host(&id) };
         ids.map(member).collect()
     } else {
         let sites = outline.sites.iter();

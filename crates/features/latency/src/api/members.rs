@@ -72,9 +72,7 @@ impl Member {
     }
 
     pub fn zone(labels: &[(&str, &str)]) -> Self {
-        let zone = labels
-            .iter()
-            .map(|&(name, value)| [name.into(), value.into()]);
+        let zone = labels.iter().map(|&(name, value)| [name.into(), value.into()]);
         Self {
             series: Series::zone(labels),
             group: None,
@@ -137,11 +135,7 @@ impl Members {
                 .last()
                 .is_some_and(|(name, _)| topology.last().is_some_and(|finest| finest == name))
             {
-                let zone = zones.entry(path).or_insert(Zone {
-                    target,
-                    hosts: 0,
-                    troubled: 0,
-                });
+                let zone = zones.entry(path).or_insert(Zone { target, hosts: 0, troubled: 0 });
                 zone.hosts += 1;
                 zone.troubled += u32::from(trouble > 0);
             }
@@ -149,9 +143,7 @@ impl Members {
         let is_zone = || {
             let labels = labels.as_ref().filter(|_| group.is_none());
             labels.is_some_and(|labels| {
-                LatencySubject::zone(&overview, topology, labels)
-                    .series
-                    .is_some()
+                LatencySubject::zone(&overview, topology, labels).series.is_some()
             })
         };
         let kind = match kind {

@@ -155,14 +155,7 @@ pub(super) async fn get_overview(
     let live = shared.web.exporter.live.clone();
     let board = live.extensions.board::<LatencyBoard>();
     let tier = board.tier_for(&times, now, POINTS);
-    let find = move || {
-        Members::find(
-            &live,
-            query.group.as_deref(),
-            query.label.as_ref(),
-            query.of,
-        )
-    };
+    let find = move || Members::find(&live, query.group.as_deref(), query.label.as_ref(), query.of);
     let found = threads::run_at_low_priority(&threads::SEARCHES, find).await;
     let members =
         found.map_err(|error| Problem(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))??;
@@ -187,10 +180,8 @@ pub(super) async fn get_overview(
 
 #[test]
 fn silent_address_ranks_last_unless_its_history_has_a_reply() {
-    let members = [true, true, false, false].map(|seems_unused| Member {
-        seems_unused,
-        ..Member::group("lan")
-    });
+    let members = [true, true, false, false]
+        .map(|seems_unused| Member { seems_unused, ..Member::group("lan") });
     let mut ranked = [0, 1, 2, 3].map(|at| (at, Totals::default()));
     ranked[1].1.highest_median = Some(1_000_000);
     put_unused_last(&mut ranked, &members);

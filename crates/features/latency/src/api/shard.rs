@@ -27,15 +27,11 @@ impl Shard {
                     name => fleet.label_of(target, name) == Some(value),
                 })
             };
-            fleet
-                .iter()
-                .filter(|(_, target)| has_labels(target))
-                .count()
+            fleet.iter().filter(|(_, target)| has_labels(target)).count()
         };
-        let shard = overview.is_shared().then(|| Self {
-            hosts: count(&overview.own.fleet),
-            of: count(&overview.fleet),
-        });
+        let shard = overview
+            .is_shared()
+            .then(|| Self { hosts: count(&overview.own.fleet), of: count(&overview.fleet) });
         shard.filter(|shard| shard.hosts < shard.of)
     }
 }
@@ -57,10 +53,5 @@ pub(super) async fn observers(shared: &WebState, host: Option<&TargetId>) -> Vec
     let votes = cluster.votes(host).await.unwrap_or_default();
     let pages = shared.web.exporter.live.extensions.board::<PageUrls>();
     let voters = votes.into_iter().filter(|vote| vote.state.is_some());
-    voters
-        .map(|vote| Observer {
-            url: pages.of(&vote.monitor),
-            monitor: vote.monitor,
-        })
-        .collect()
+    voters.map(|vote| Observer { url: pages.of(&vote.monitor), monitor: vote.monitor }).collect()
 }

@@ -24,9 +24,7 @@ pub(super) fn times(
     let until = until.map_or(now, |until| until.0.div_ceil(1_000).min(now));
     let since = since.map_or(until.saturating_sub(DAY), |since| since.0 / 1_000);
     if since >= until {
-        return Err(Problem::bad_request(
-            "since: expected a time before until and before now",
-        ));
+        return Err(Problem::bad_request("since: expected a time before until and before now"));
     }
     Ok(since..until)
 }
@@ -69,13 +67,8 @@ pub(crate) fn read_steps(
     damaged: &mut DamagedFiles,
 ) -> io::Result<Vec<LatencyStep>> {
     let points = read(folder, key, tier, times.clone(), damaged)?;
-    let counts = read_records::<PingCounts>(
-        &folder.join(COUNTS_FOLDER),
-        key,
-        tier,
-        times.clone(),
-        damaged,
-    )?;
+    let counts =
+        read_records::<PingCounts>(&folder.join(COUNTS_FOLDER), key, tier, times.clone(), damaged)?;
     let step = |point: Point| {
         let counted = counts.get(&point.time);
         let whole = counted.filter(|counts| counts.covers(&point.summary, tier.step));

@@ -36,10 +36,7 @@ impl LatencySubject {
             (Some(group), Some(target), None) => Self::host(
                 live,
                 &overview,
-                TargetId {
-                    group: (&**group).into(),
-                    target: (&**target).into(),
-                },
+                TargetId { group: (&**group).into(), target: (&**target).into() },
             ),
             (Some(group), None, None) => {
                 find_group(&overview.fleet, group)?;
@@ -60,18 +57,10 @@ impl LatencySubject {
                 zone
             }
             _ => {
-                return Err(Problem::bad_request(
-                    "expected group, group and target, or label",
-                ));
+                return Err(Problem::bad_request("expected group, group and target, or label"));
             }
         };
-        if live
-            .extensions
-            .board::<LatencyBoard>()
-            .folder
-            .get()
-            .is_none()
-        {
+        if live.extensions.board::<LatencyBoard>().folder.get().is_none() {
             subject.missing = Some("this monitor records no history of delay and loss".to_owned());
         }
         if subject.host.is_none() && subject.series.is_some() {
@@ -84,9 +73,7 @@ impl LatencySubject {
     fn host(live: &Live, overview: &Overview<'_>, id: TargetId) -> Self {
         let fleet = &overview.fleet;
         let id = fleet.canonical_id(id);
-        let found = fleet
-            .find(&id)
-            .and_then(|index| Some((index, fleet.target(index)?)));
+        let found = fleet.find(&id).and_then(|index| Some((index, fleet.target(index)?)));
         let missing = match found {
             None => Some("there is no such target now"),
             Some((index, _)) if overview.reading(index).is_none() => {
@@ -107,9 +94,8 @@ impl LatencySubject {
             }
             Some(_) => None,
         };
-        let mut labels: BTreeMap<_, _> = found
-            .map(|(_, target)| label_texts(fleet.all_labels_of(target)))
-            .unwrap_or_default();
+        let mut labels: BTreeMap<_, _> =
+            found.map(|(_, target)| label_texts(fleet.all_labels_of(target))).unwrap_or_default();
         labels.insert("group".to_owned(), id.group.to_string());
         Self {
             series: Some(Series::host(&id)),
@@ -131,13 +117,9 @@ impl LatencySubject {
     ) -> Option<Self> {
         let (fleet, text) = (&overview.fleet, selector.to_string());
         let labels = text.split(',').map(|condition| {
-            let (name, value) = condition
-                .split_once('=')
-                .filter(|(_, value)| !value.starts_with('~'))?;
-            Some((
-                name.trim().to_owned(),
-                value.trim_matches(['"', ' ']).to_owned(),
-            ))
+            let (name, value) =
+                condition.split_once('=').filter(|(_, value)| !value.starts_with('~'))?;
+            Some((name.trim().to_owned(), value.trim_matches(['"', ' ']).to_owned()))
         });
         let labels: BTreeMap<_, _> = labels.collect::<Option<_>>()?;
         let path: Vec<_> = topology
@@ -145,9 +127,7 @@ impl LatencySubject {
             .filter_map(|level| Some((level.as_str(), labels.get(level)?.as_str())))
             .collect();
         let is_gone = path.len() == labels.len()
-            && !fleet
-                .iter()
-                .any(|(_, target)| selector.matches_target(fleet, target));
+            && !fleet.iter().any(|(_, target)| selector.matches_target(fleet, target));
         let series = Series::zone(&path);
         is_gone.then(|| Self {
             series: Some(series),
@@ -160,22 +140,14 @@ impl LatencySubject {
     /// Finds the coarsest zone that consists of exactly the hosts with these labels.
     pub fn zone(overview: &Overview<'_>, topology: &[String], labels: &LabelMatchers) -> Self {
         let fleet = &overview.fleet;
-        let matcher = TargetMatcher {
-            labels: Some(labels),
-            ..TargetMatcher::default()
-        };
+        let matcher = TargetMatcher { labels: Some(labels), ..TargetMatcher::default() };
         let first = matcher.filter(overview, fleet.iter()).next();
         let first = first.and_then(|index| fleet.target(index));
-        let zones = first
-            .map(|target| Series::zones(fleet, target, topology))
-            .unwrap_or_default();
-        let path = first
-            .map(|target| fleet.zone_of(target, topology))
-            .unwrap_or_default();
+        let zones = first.map(|target| Series::zones(fleet, target, topology)).unwrap_or_default();
+        let path = first.map(|target| fleet.zone_of(target, topology)).unwrap_or_default();
         let mut fits = vec![true; path.len()];
-        for (index, target) in fleet
-            .iter()
-            .take_while(|_| !path.is_empty() && !threads::is_abandoned())
+        for (index, target) in
+            fleet.iter().take_while(|_| !path.is_empty() && !threads::is_abandoned())
         {
             let shared = path
                 .iter()

@@ -20,10 +20,7 @@ const TICK: u64 = 20;
 type Link = fn(u32, u32) -> Option<u64>;
 
 fn id(host: u32) -> TargetId {
-    TargetId {
-        group: "web".into(),
-        target: host.to_string().into(),
-    }
+    TargetId { group: "web".into(), target: host.to_string().into() }
 }
 
 /// The hosts of the group `web` in the site `fra`. Their pings leave 100 ms apart.
@@ -57,10 +54,7 @@ impl Site {
     fn set_classes(&self, count: u32, classes: [Class; 2]) {
         let old = self.live.fleet.load_full();
         let targets = old.iter().map(|(host, target)| {
-            Some(Target {
-                class: ClassIndex((host.0 >= count).into()),
-                ..target.clone()
-            })
+            Some(Target { class: ClassIndex((host.0 >= count).into()), ..target.clone() })
         });
         self.live.fleet.store(Arc::new(Fleet {
             classes: classes.into(),
@@ -72,10 +66,7 @@ impl Site {
     fn play(&mut self, seconds: u64, link: Link) {
         for _ in 0..seconds * 1_000 / TICK {
             let fleet = self.live.fleet.load_full();
-            for (host, target) in fleet
-                .iter()
-                .filter(|(_, target)| fleet.class_of(target).pinged)
-            {
+            for (host, target) in fleet.iter().filter(|(_, target)| fleet.class_of(target).pinged) {
                 self.ping(host, fleet.class_of(target), link);
             }
             self.now += TICK;
@@ -93,10 +84,7 @@ impl Site {
         let Some(elapsed) = self.now.checked_sub(100 * u64::from(host.0)) else {
             return;
         };
-        let (age, observed) = (
-            elapsed % class.interval.as_millis() as u64,
-            &self.live.observed,
-        );
+        let (age, observed) = (elapsed % class.interval.as_millis() as u64, &self.live.observed);
         let row = &observed.table.rows()[host];
         let seq = if age == 0 { row.open() } else { row.sent() };
         let delay = link(host.0, seq);
@@ -104,9 +92,8 @@ impl Site {
             row.record(seq, age as u32 * 1_000_000, false, 0, 0);
         }
         if age == class.timeout.as_millis() as u64 {
-            let result = delay.map_or(PingResult::Missed, |ms| {
-                PingResult::Answered(ms * 1_000_000)
-            });
+            let result =
+                delay.map_or(PingResult::Missed, |ms| PingResult::Answered(ms * 1_000_000));
             observed.recent_pings.add(host, seq, result);
             let states = &observed.target_states;
             states.record_loss(host, delay.is_none().into(), delay.is_some(), class.loss);
@@ -146,11 +133,7 @@ fn fleet_without_recent_pings_has_figures() {
 #[test]
 fn hosts_in_a_window_count_only_in_their_own_graphs() {
     let link: Link = |host, ping| {
-        if host < 3 {
-            (ping % 4 != 1).then_some(200)
-        } else {
-            Some(20)
-        }
+        if host < 3 { (ping % 4 != 1).then_some(200) } else { Some(20) }
     };
     for (in_window, expected) in [(3, Some([20, 20, 0])), (10, None)] {
         let mut site = Site::new(10);
@@ -179,17 +162,9 @@ fn hosts_in_a_window_count_only_in_their_own_graphs() {
 #[test]
 fn web_servers_count_only_in_a_zone_without_pings() {
     let link: Link = |host, ping| {
-        if host < 8 {
-            (ping % 4 > 0).then_some(160)
-        } else {
-            Some(20)
-        }
+        if host < 8 { (ping % 4 > 0).then_some(160) } else { Some(20) }
     };
-    let class = |probe, pinged| Class {
-        probe,
-        pinged,
-        ..Class::default()
-    };
+    let class = |probe, pinged| Class { probe, pinged, ..Class::default() };
     for probe in [Probe::Http, Probe::Tls] {
         let mut site = Site::new(28);
         let board = site.live.extensions.board::<LatencyBoard>();
@@ -216,13 +191,7 @@ fn large_fleet_notices_that_a_zone_has_lost_its_last_pinged_host() {
     let link: Link = |host, _| Some(if host < 2 { 160 } else { 20 });
     let mut site = Site::new(3);
     site.sampler = Sampler::new(Arc::default(), 0);
-    site.set_classes(
-        2,
-        [Probe::Http, Probe::Tcp].map(|probe| Class {
-            probe,
-            ..Class::default()
-        }),
-    );
+    site.set_classes(2, [Probe::Http, Probe::Tcp].map(|probe| Class { probe, ..Class::default() }));
     site.play(60, link);
     assert_eq!(site.figures(&fra()), Some([20, 20, 0]));
     let mut fleet = Fleet::clone(&site.live.fleet.load());

@@ -31,17 +31,10 @@ impl Change {
 impl From<Verdict> for Change {
     fn from(verdict: Verdict) -> Self {
         let is_cut_off = verdict.state() == State::Unknown
-            && matches!(
-                verdict.bare_cause(),
-                Cause::Behind(_) | Cause::MassFailure(_)
-            );
+            && matches!(verdict.bare_cause(), Cause::Behind(_) | Cause::MassFailure(_));
         Self {
             at: verdict.since().0 / 1_000_000,
-            state: if is_cut_off {
-                State::Dead
-            } else {
-                verdict.state()
-            },
+            state: if is_cut_off { State::Dead } else { verdict.state() },
         }
     }
 }
@@ -106,10 +99,7 @@ impl OutageClock {
             }
         }
         if *self == Self::NEW {
-            let was_up = changes
-                .iter()
-                .chain([&latest])
-                .any(|change| change.state.is_up());
+            let was_up = changes.iter().chain([&latest]).any(|change| change.state.is_up());
             *self = match latest.state {
                 _ if was_up => Self::UP,
                 State::Dead | State::Zombie => Self::DOWN,
@@ -122,11 +112,7 @@ impl OutageClock {
             _ => State::Critical,
         };
         let (mut since, mut down) = (period.start, 0);
-        for change in changes
-            .iter()
-            .chain([&latest])
-            .filter(|change| change.at < period.end)
-        {
+        for change in changes.iter().chain([&latest]).filter(|change| change.at < period.end) {
             let at = change.at.max(since);
             down += self.pass(state, at - since);
             (state, since) = (change.state, at);
@@ -170,21 +156,10 @@ mod tests {
         let mut timeline = StateTimeline::default();
         for [before, change] in changes.array_windows() {
             let (at, from, to) = (change.at, Some(before.state), Some(change.state));
-            timeline.change(
-                StateChange {
-                    at,
-                    from,
-                    to,
-                    cause: 0,
-                },
-                &[],
-            );
+            timeline.change(StateChange { at, from, to, cause: 0 }, &[]);
         }
         timeline.end(Up, END, &[]);
-        timeline
-            .outages()
-            .map(|(time, _)| time.end - time.start)
-            .sum()
+        timeline.outages().map(|(time, _)| time.end - time.start).sum()
     }
 
     fn downtime_in_history(changes: &[Change], period: u64, has_events: bool) -> u64 {
@@ -193,11 +168,7 @@ mod tests {
             let end = start + period;
             let [first, next] =
                 [start, end].map(|time| changes.partition_point(|change| change.at < time));
-            let events = if has_events {
-                &changes[first..next]
-            } else {
-                &[]
-            };
+            let events = if has_events { &changes[first..next] } else { &[] };
             let (state, correction) = clock.sample(&(start..end), events, changes[next - 1]);
             samples.add(state, None, [0; 2]);
             samples.correct_downtime(correction);
@@ -212,10 +183,7 @@ mod tests {
     fn host_that_never_answered_has_no_uptime() {
         let (mut clock, mut samples) = (OutageClock::NEW, Samples::default());
         for (start, state) in [(0, State::Pending), (5_000, Critical), (10_000, Dead)] {
-            let latest = Change {
-                at: start + 2_000,
-                state,
-            };
+            let latest = Change { at: start + 2_000, state };
             let (state, correction) = clock.sample(&(start..start + 5_000), &[latest], latest);
             samples.add(state, None, [0; 2]);
             samples.correct_downtime(correction);
@@ -234,10 +202,7 @@ mod tests {
         };
         let mut clocks = [OutageClock::DOWN; 3];
         forget_removed(&mut clocks, &fleet(&["a", "b", "c"]), &fleet(&["a", "d"]));
-        assert_eq!(
-            clocks,
-            [OutageClock::DOWN, OutageClock::UP, OutageClock::UP]
-        );
+        assert_eq!(clocks, [OutageClock::DOWN, OutageClock::UP, OutageClock::UP]);
     }
 
     #[test]
@@ -252,10 +217,11 @@ mod tests {
         for (story, seconds) in stories {
             for start in (700..61_000).step_by(1_300) {
                 let mut changes = vec![Change { at: 0, state: Up }];
-                changes.extend(story.iter().map(|&(second, state)| Change {
-                    at: start + 1_000 * second,
-                    state,
-                }));
+                changes.extend(
+                    story
+                        .iter()
+                        .map(|&(second, state)| Change { at: start + 1_000 * second, state }),
+                );
                 let found = [
                     downtime_in_report(&changes),
                     downtime_in_history(&changes, 5_000, true),

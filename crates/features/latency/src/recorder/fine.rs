@@ -34,10 +34,7 @@ pub fn record_fine_steps(live: Arc<Live>) -> io::Result<Worker> {
             let time = (clock::realtime() - STEP_NANOS / 2) / STEP_NANOS * FINE_TIER.step;
             sampler.sample(&live, clock::monotonic().0 / 1_000_000);
             let counts = sampler.counts(1.0);
-            failures.record(
-                &folder,
-                &store.append_fine(time, &sampler.take(1.0), &counts),
-            );
+            failures.record(&folder, &store.append_fine(time, &sampler.take(1.0), &counts));
         }
     })
 }

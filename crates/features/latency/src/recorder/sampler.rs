@@ -113,11 +113,7 @@ fn judged_rtt(observed: &Observed, host: TargetIndex) -> u32 {
 
 impl Sampler {
     pub fn new(board: Arc<LatencyBoard>, most_hosts: usize) -> Self {
-        Self {
-            board,
-            most_hosts,
-            ..Self::default()
-        }
+        Self { board, most_hosts, ..Self::default() }
     }
 
     /// Takes one sample of each host. It was `due` at this time, ms of the monotonic clock.
@@ -142,8 +138,7 @@ impl Sampler {
                     self.fleet.len()
                 );
             }
-            self.cursors
-                .resize(self.fleet.targets.len(), Cursor::default());
+            self.cursors.resize(self.fleet.targets.len(), Cursor::default());
             self.clocks.resize(self.cursors.len(), OutageClock::NEW);
             if had_room || has_room || changed.and_then(|hosts| self.join_series(&hosts)).is_none()
             {
@@ -168,9 +163,8 @@ impl Sampler {
             (cursor.seq, cursor.tally) = (seq, tally);
             let changed = changes.next_if(|&(&next, _)| next == host);
             let verdict = snapshot.verdict(host);
-            let is_covered = cover
-                .as_ref()
-                .is_some_and(|covers| !verdict.state().is_up() && covers(target));
+            let is_covered =
+                cover.as_ref().is_some_and(|covers| !verdict.state().is_up() && covers(target));
             let (latest, clock) = (Change::from(verdict), &mut self.clocks[host.get()]);
             let (state, correction) = if is_covered || snapshot.maintenance.contains_key(&host) {
                 *clock = OutageClock::default();
@@ -209,18 +203,13 @@ impl Sampler {
     /// Gives changed hosts the series of their group and zones; `None` if that is not enough.
     fn join_series(&mut self, hosts: &[TargetIndex]) -> Option<()> {
         let fleet = &*self.fleet;
-        for (host, target) in hosts
-            .iter()
-            .filter_map(|&host| Some((host, fleet.target(host)?)))
-        {
+        for (host, target) in hosts.iter().filter_map(|&host| Some((host, fleet.target(host)?))) {
             if self.board.records_hosts(fleet.class_of(target)) {
                 return None;
             }
             self.host_series.remove(&host);
             self.cursors[host.get()].scopes =
-                *self
-                    .scope_numbers
-                    .get(&zone_key(fleet, target, &self.topology))?;
+                *self.scope_numbers.get(&zone_key(fleet, target, &self.topology))?;
         }
         // A zone that has lost its last pinged host falls back on its web servers.
         let mut is_used = vec![false; self.scopes.len()];
@@ -233,11 +222,8 @@ impl Sampler {
     /// Finds the series of each host in a new fleet. Those that stay keep their samples.
     fn assign_series(&mut self) {
         let fleet = &*self.fleet;
-        let mut before: HashMap<_, _> = self
-            .series
-            .drain(..)
-            .map(|series| (series.key, series.samples))
-            .collect();
+        let mut before: HashMap<_, _> =
+            self.series.drain(..).map(|series| (series.key, series.samples)).collect();
         let mut numbers = HashMap::new();
         let mut number = |series: &Series| {
             *numbers.entry(series.key()).or_insert_with_key(|&key| {
@@ -288,9 +274,7 @@ impl Sampler {
         let mut exposed: Vec<_> = exposed.into_iter().collect();
         exposed.sort_unstable_by_key(|&(number, (depth, _))| (depth, number));
         let exposed = exposed.into_iter().take(MAX_EXPOSED);
-        self.exposed = exposed
-            .map(|(number, (_, series))| (series, number))
-            .collect();
+        self.exposed = exposed.map(|(number, (_, series))| (series, number)).collect();
     }
 
     /// Returns this minute's samples of the series that have few. A large fleet saves that memory.

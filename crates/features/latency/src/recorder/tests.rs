@@ -23,10 +23,7 @@ const HOST: TargetIndex = TargetIndex(1);
 const START: u64 = 60_000;
 
 fn id(name: &str) -> TargetId {
-    TargetId {
-        group: "web".into(),
-        target: name.into(),
-    }
+    TargetId { group: "web".into(), target: name.into() }
 }
 
 fn fleet() -> Arc<Fleet> {
@@ -38,10 +35,7 @@ fn fleet() -> Arc<Fleet> {
     };
     let targets = vec![Some(target("switch", 0)), Some(target("host", 1))];
     let mut fleet = Fleet::of_group("web", targets);
-    fleet.classes.push(Class {
-        parents: [id("switch")].into(),
-        ..Class::default()
-    });
+    fleet.classes.push(Class { parents: [id("switch")].into(), ..Class::default() });
     Arc::new(fleet)
 }
 
@@ -82,12 +76,7 @@ impl Trial {
 
     fn record(&mut self, to: Option<State>) {
         let from = std::mem::replace(&mut self.state, to);
-        let change = StateChange {
-            at: self.now,
-            from,
-            to,
-            cause: 0,
-        };
+        let change = StateChange { at: self.now, from, to, cause: 0 };
         self.timeline.change(change, &[]);
     }
 
@@ -161,23 +150,12 @@ impl Trial {
         assert!(self.now.is_multiple_of(60_000));
         self.timeline.end(self.state.unwrap(), self.now, &[]);
         let since = |start: u64| -> TimeSet {
-            (start < self.now)
-                .then_some(start..self.now)
-                .into_iter()
-                .collect()
+            (start < self.now).then_some(start..self.now).into_iter().collect()
         };
-        let coverage = HistoryCoverage {
-            observed: since(START),
-            ..HistoryCoverage::default()
-        };
+        let coverage = HistoryCoverage { observed: since(START), ..HistoryCoverage::default() };
         let window = since(self.window_start);
-        let sum = self
-            .timeline
-            .count(&(START..self.now), &coverage, &window, u64::MAX);
-        [
-            [sum.up / 1_000, sum.down / 1_000],
-            self.written.map(|seconds| seconds.round() as u64),
-        ]
+        let sum = self.timeline.count(&(START..self.now), &coverage, &window, u64::MAX);
+        [[sum.up / 1_000, sum.down / 1_000], self.written.map(|seconds| seconds.round() as u64)]
     }
 }
 

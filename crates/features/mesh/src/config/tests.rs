@@ -8,11 +8,7 @@ fn load(mesh: &str) -> Result<Option<MeshSettings>, String> {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("heartprobe.yml");
     fs::write(folder.path().join("key"), "1".repeat(32)).unwrap();
-    fs::write(
-        &file,
-        format!("groups: [{{name: web, targets: [192.0.2.1]}}]\n{mesh}\n"),
-    )
-    .unwrap();
+    fs::write(&file, format!("groups: [{{name: web, targets: [192.0.2.1]}}]\n{mesh}\n")).unwrap();
     heartprobe_config::load(&file, &[super::SECTION])
         .map(|config| config.features.get::<super::MeshSection>().0.clone())
         .map_err(|errors| errors.to_string())
@@ -35,10 +31,7 @@ fn the_key_alone_turns_it_on() {
     )
     .unwrap()
     .unwrap();
-    assert_eq!(
-        (mesh.peers, mesh.interval, mesh.port),
-        (6, Duration::from_secs(2), 4865)
-    );
+    assert_eq!((mesh.peers, mesh.interval, mesh.port), (6, Duration::from_secs(2), 4865));
     assert!(mesh.selector.is_some() && (mesh.loss_threshold - 0.002_5).abs() < 1e-6);
 }
 

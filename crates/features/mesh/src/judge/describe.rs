@@ -20,12 +20,7 @@ type FailingLinks<'a> = [([HostId; 2], &'a Link)];
 
 /// Returns the periods of the window with at least a third of the mean loss, the latest first: their ages and lost pings.
 pub(super) fn lossy_periods(links: &FailingLinks<'_>) -> Vec<(usize, f32)> {
-    let lost = |age: usize| {
-        links
-            .iter()
-            .map(|(_, link)| f32::from(link.lost[age]))
-            .sum::<f32>()
-    };
+    let lost = |age: usize| links.iter().map(|(_, link)| f32::from(link.lost[age])).sum::<f32>();
     let mut periods: Vec<_> = (1..=WINDOW).map(|age| (age, lost(age))).collect();
     let mean = periods.iter().map(|(_, lost)| lost).sum::<f32>() / WINDOW as f32;
     periods.retain(|(_, lost)| 3.0 * lost >= mean && *lost > 0.0);
@@ -43,10 +38,7 @@ fn steady_loss(suspect: Suspect, links: &FailingLinks<'_>, evidence: &Evidence) 
     let mut measured = [f32::from(matches!(suspect, Suspect::Host(_))); WINDOW];
     for (from, cell) in evidence.cells.iter() {
         if suspect.side(&evidence.zones, [from, cell.to]).is_some() {
-            measured
-                .iter_mut()
-                .zip(cell.history())
-                .for_each(|(sum, links)| *sum += links);
+            measured.iter_mut().zip(cell.history()).for_each(|(sum, links)| *sum += links);
         }
     }
     let lost: f32 = periods.iter().map(|(_, lost)| lost).sum();
@@ -80,22 +72,13 @@ impl Facts {
         since: u32,
         evidence: &Evidence,
     ) -> Self {
-        let (
-            Evidence {
-                zones,
-                hosts,
-                cells,
-                ..
-            },
-            suspect,
-        ) = (evidence, finding.suspect);
+        let (Evidence { zones, hosts, cells, .. }, suspect) = (evidence, finding.suspect);
         let side = (0..2).find(|&side| {
             let (other, rate) = (1 - side, finding.rates()[side]);
             finding.trials[other] * rate >= 8.0 && finding.rates()[other] < rate / 8.0
         });
-        let trials = side.map_or(finding.trials[0] + finding.trials[1], |side| {
-            finding.trials[side]
-        });
+        let trials =
+            side.map_or(finding.trials[0] + finding.trials[1], |side| finding.trials[side]);
         let mut loss = finding.total() / trials.max(finding.total());
         if kind == IncidentKind::Loss {
             loss = steady_loss(suspect, links, evidence) / trials;
@@ -105,11 +88,8 @@ impl Facts {
             Suspect::Uplink(zone) | Suspect::Zone(zone) => zones.contains(zone, hosts[*host].zone),
             Suspect::Pair(..) | Suspect::Fabric(_) => true,
         };
-        let affected: HashSet<_> = links
-            .iter()
-            .flat_map(|(ends, _)| *ends)
-            .filter(is_named)
-            .collect();
+        let affected: HashSet<_> =
+            links.iter().flat_map(|(ends, _)| *ends).filter(is_named).collect();
         let (mut delays, mut on_bad_ports) = ([MeanDelay::default(); 2], 0.0);
         for (ends, link) in links {
             let cell = cells.get(hosts[ends[0]].zone, hosts[ends[1]].zone);
@@ -155,10 +135,9 @@ pub(super) fn path(
         _ => None,
     };
     let mut cause = match measurement {
-        Some(Measurement::Loss {
-            permille: permille @ ..50,
-            ..
-        }) => format!("loses {} % of pings", permille as f32 / 10.0),
+        Some(Measurement::Loss { permille: permille @ ..50, .. }) => {
+            format!("loses {} % of pings", permille as f32 / 10.0)
+        }
         Some(measurement) => measurement.to_string(),
         None => format!(
             "{} of {} pairs of hosts cannot reach each other",

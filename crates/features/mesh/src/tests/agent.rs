@@ -35,20 +35,10 @@ fn offer(
     interval: u32,
     peers: std::ops::Range<u32>,
 ) -> (Header, Body) {
-    let hello = agent
-        .hear((Header::default(), Body::Invitation), route, START, |_| {
-            true
-        })
-        .unwrap();
-    assert_eq!(
-        hello.len(),
-        wire::encode(&Header::default(), &Body::Invitation, &route.key).len()
-    );
-    let assignment = Assignment {
-        interval,
-        zone: 0,
-        peers: peers.map(|peer| (peer, address(peer))).collect(),
-    };
+    let hello = agent.hear((Header::default(), Body::Invitation), route, START, |_| true).unwrap();
+    assert_eq!(hello.len(), wire::encode(&Header::default(), &Body::Invitation, &route.key).len());
+    let assignment =
+        Assignment { interval, zone: 0, peers: peers.map(|peer| (peer, address(peer))).collect() };
     (report(&hello, route.key).0, Body::Assignment(assignment))
 }
 
@@ -62,10 +52,7 @@ fn assigned(interval: u32, peers: u32) -> MeshAgent {
 /// Runs the rounds until so many seconds after the start.
 fn run(agent: &mut MeshAgent, seconds: u64, is_answered: bool) -> Sent {
     let mut sent = Sent::default();
-    while let Some(now) = agent
-        .next_round()
-        .filter(|&now| now < START + seconds * SECOND)
-    {
+    while let Some(now) = agent.next_round().filter(|&now| now < START + seconds * SECOND) {
         let before = sent.pings.len();
         sent.now = now;
         agent.round(now, &KEYS, &mut sent);
@@ -84,23 +71,11 @@ fn run(agent: &mut MeshAgent, seconds: u64, is_answered: bool) -> Sent {
 fn agent_stops_without_its_monitor() {
     let mut agent = assigned(1_000, 10);
     let sent = run(&mut agent, 3_600, true);
-    assert_eq!(
-        (sent.pings.len(), agent.next_round(), agent.peers()),
-        (2_400, None, 0)
-    );
-    let reports: Vec<_> = sent
-        .reports
-        .iter()
-        .map(|bytes| report(bytes, KEYS[0]).1)
-        .collect();
+    assert_eq!((sent.pings.len(), agent.next_round(), agent.peers()), (2_400, None, 0));
+    let reports: Vec<_> = sent.reports.iter().map(|bytes| report(bytes, KEYS[0]).1).collect();
     assert!(!reports[14].has(Report::RENEW) && reports[16].has(Report::RENEW));
     // Without the time for which the peer held the ping.
-    assert!(
-        reports[1]
-            .peers
-            .iter()
-            .all(|peer| (peer.sent, peer.lost, peer.delay) == (10, 0, 200))
-    );
+    assert!(reports[1].peers.iter().all(|peer| (peer.sent, peer.lost, peer.delay) == (10, 0, 200)));
 }
 
 #[test]
@@ -132,10 +107,7 @@ fn reports_show_the_true_loss_at_any_interval() {
 fn rate_is_limited_whatever_monitors_say() {
     let mut agent = agent();
     for monitor in 0..5 {
-        let route = Route {
-            monitor: address(1_000 + monitor),
-            ..route()
-        };
+        let route = Route { monitor: address(1_000 + monitor), ..route() };
         let assignment = offer(&mut agent, route, 0, monitor * 40..monitor * 40 + 40);
         agent.hear(assignment, route, START, |_| true);
     }
@@ -157,34 +129,19 @@ fn assignment_must_be_fresh_new_and_for_this_agent() {
         agent.hear(assignment.clone(), route, now, |ip| ip != address(2).ip());
         agent.peers()
     };
-    let elsewhere = Route {
-        monitor: address(9),
-        ..route()
-    };
+    let elsewhere = Route { monitor: address(9), ..route() };
     assert_eq!(peers(agent(), route(), START + SECOND), 2);
     assert_eq!(peers(agent(), route(), START + 6 * SECOND), 0);
     assert_eq!(peers(agent(), elsewhere, START), 0);
-    assert_eq!(
-        peers(
-            MeshAgent::new(Some(Key::from_bytes([2; 16]))),
-            route(),
-            START
-        ),
-        0
-    );
+    assert_eq!(peers(MeshAgent::new(Some(Key::from_bytes([2; 16]))), route(), START), 0);
     assert_eq!(peers(assigned(1_000, 7), route(), START + SECOND), 7);
 }
 
 #[test]
 fn agent_without_a_key_refuses() {
-    let route = Route {
-        key: Key::default(),
-        ..route()
-    };
+    let route = Route { key: Key::default(), ..route() };
     let mut agent = agent();
-    let hello = agent.hear((Header::default(), Body::Invitation), route, START, |_| {
-        true
-    });
+    let hello = agent.hear((Header::default(), Body::Invitation), route, START, |_| true);
     assert!(report(&hello.unwrap(), route.key).1.has(Report::REFUSED));
     let assignment = offer(&mut agent, route, 1_000, 0..3);
     agent.hear(assignment, route, START, |_| true);
@@ -212,34 +169,17 @@ fn monitor_accepts_a_report_once_and_only_from_its_host() {
         agent.hear((header, body), route(), START, |_| true)
     };
     let hello = tell(&invitation).unwrap();
-    assert_eq!(
-        mesh.receive(&hello, address(1), START),
-        (Received::Forged, None)
-    );
+    assert_eq!(mesh.receive(&hello, address(1), START), (Received::Forged, None));
     tell(&mesh.receive(&hello, address(0), START).1.unwrap());
-    assert_eq!(
-        mesh.receive(&hello, address(0), START),
-        (Received::Stale, None)
-    );
+    assert_eq!(mesh.receive(&hello, address(0), START), (Received::Stale, None));
     let reports = run(&mut agent, 26, true).reports;
     let fates = [(10, 0), (20, 0), (20, 1), (30, 0), (40, 1)].map(|(second, number)| {
         let now = START + second * SECOND;
-        mesh.tick(&Tick {
-            now,
-            time: 0,
-            unwell: &[],
-            watched: &[],
-        });
+        mesh.tick(&Tick { now, time: 0, unwell: &[], watched: &[] });
         mesh.receive(&reports[number], address(0), now).0
     });
-    assert_eq!(
-        fates.map(Received::name),
-        ["ok", "stale", "ok", "stale", "stale"]
-    );
+    assert_eq!(fates.map(Received::name), ["ok", "stale", "ok", "stale", "stale"]);
     let mut next_run = Mesh::new(MeshSettings::default(), KEYS, 2, START);
     next_run.set_fleet(mesh.fleet().clone(), &IncidentSettings::default());
-    assert_eq!(
-        next_run.receive(&hello, address(0), START).0,
-        Received::Stale
-    );
+    assert_eq!(next_run.receive(&hello, address(0), START).0, Received::Stale);
 }

@@ -39,9 +39,7 @@ pub fn between(
 ) -> Fault {
     Box::new(move |packet| {
         let sites = [packet.from, packet.to].map(|host| shape.site(host));
-        let direction = [[one, other], [other, one]]
-            .iter()
-            .position(|way| *way == sites);
+        let direction = [[one, other], [other, one]].iter().position(|way| *way == sites);
         direction.map_or(0.0, |direction| loss(direction, packet))
     })
 }
@@ -56,32 +54,17 @@ fn scenario(name: &str, world: &mut World) -> Scenario {
     let rack = world.random.random_range(0..shape.racks());
     let one = world.random.random_range(0..shape.sites - 1);
     let sites = [one, world.random.random_range(one + 1..shape.sites)];
-    let (of_rack, of_sites) = (
-        format!("rack=r{rack}<>*"),
-        format!("site=s{}<>site=s{}", sites[0], sites[1]),
-    );
+    let (of_rack, of_sites) =
+        (format!("rack=r{rack}<>*"), format!("site=s{}<>site=s{}", sites[0], sites[1]));
     let only = format!("only from site=s{} to site=s{}", sites[0], sites[1]);
     let seed: u64 = world.random.random();
     let (fault, kind, scope, cause): (Fault, _, _, _) = match name {
-        "rack cut off" => (
-            uplink(shape, rack, 1.0),
-            "partition",
-            of_rack,
-            String::new(),
-        ),
-        "sites cut" => (
-            between(shape, sites, |_, _| 1.0),
-            "partition",
-            of_sites,
-            String::new(),
-        ),
+        "rack cut off" => (uplink(shape, rack, 1.0), "partition", of_rack, String::new()),
+        "sites cut" => (between(shape, sites, |_, _| 1.0), "partition", of_sites, String::new()),
         "5 % on an uplink" => (uplink(shape, rack, 0.025), "loss", of_rack, String::new()),
-        "1 % between sites" => (
-            between(shape, sites, |_, _| 0.005),
-            "loss",
-            of_sites,
-            String::new(),
-        ),
+        "1 % between sites" => {
+            (between(shape, sites, |_, _| 0.005), "loss", of_sites, String::new())
+        }
         "one path of eight" => {
             let path = move |packet: Packet| {
                 mix(seed
@@ -93,12 +76,9 @@ fn scenario(name: &str, world: &mut World) -> Scenario {
             let fault = between(shape, sites, move |_, packet| (path(packet) == 0).into());
             (fault, "loss", of_sites, "ECMP".to_owned())
         }
-        "cut in one direction" => (
-            between(shape, sites, |way, _| (way == 0).into()),
-            "partition",
-            of_sites,
-            only,
-        ),
+        "cut in one direction" => {
+            (between(shape, sites, |way, _| (way == 0).into()), "partition", of_sites, only)
+        }
         "loss in one direction" => (
             between(shape, sites, |way, _| if way == 0 { 0.05 } else { 0.0 }),
             "loss",
@@ -106,9 +86,7 @@ fn scenario(name: &str, world: &mut World) -> Scenario {
             only,
         ),
         "firewall" => (
-            between(shape, sites, |way, packet| {
-                (way == 0 && !packet.is_pong).into()
-            }),
+            between(shape, sites, |way, packet| (way == 0 && !packet.is_pong).into()),
             "partition",
             of_sites,
             only,
@@ -120,12 +98,7 @@ fn scenario(name: &str, world: &mut World) -> Scenario {
         }
         _ => unreachable!(),
     };
-    (
-        fault,
-        format!("{kind} {scope}"),
-        cause,
-        if kind == "loss" { LOSS } else { CUT },
-    )
+    (fault, format!("{kind} {scope}"), cause, if kind == "loss" { LOSS } else { CUT })
 }
 
 const SCENARIOS: [&[&str]; 11] = [
@@ -157,11 +130,7 @@ fn trial(shape: Shape, faults: &[&str], seed: u64) -> Result<Vec<u64>, String> {
         let opened = world.opened.iter();
         opened.map(|(second, incident)| {
             (
-                format!(
-                    "{} {}",
-                    incident.headline.kind.name(),
-                    incident.headline.scope
-                ),
+                format!("{} {}", incident.headline.kind.name(), incident.headline.scope),
                 &incident.headline.cause,
                 second - start,
             )
@@ -181,10 +150,7 @@ fn trial(shape: Shape, faults: &[&str], seed: u64) -> Result<Vec<u64>, String> {
             times.len() == world.opened.len() && times.len() == world.tracker.open().len()
         })
         .ok_or_else(|| {
-            format!(
-                "seed {seed}: expected {expected:?}, got {:?}",
-                opened().collect::<Vec<_>>()
-            )
+            format!("seed {seed}: expected {expected:?}, got {:?}", opened().collect::<Vec<_>>())
         })
 }
 
@@ -193,14 +159,8 @@ fn name_faults(shape: Shape, runs: u64) {
     for faults in SCENARIOS {
         let results: Vec<_> = (0..runs).map(|seed| trial(shape, faults, seed)).collect();
         let right = results.iter().flatten().count() as u64;
-        let slowest = (0..faults.len()).map(|at| {
-            results
-                .iter()
-                .flatten()
-                .map(|times| times[at])
-                .max()
-                .unwrap_or(0)
-        });
+        let slowest = (0..faults.len())
+            .map(|at| results.iter().flatten().map(|times| times[at]).max().unwrap_or(0));
         println!(
             "{}: {right} of {runs} exact, at the latest after {:?} s",
             faults.join(" and "),
@@ -232,13 +192,7 @@ fn judge_stays_quiet(shape: Shape, periods: u64) {
     let mut world = World::warm(shape, 0);
     // Until the totals cover the whole window.
     world.run(60);
-    let peers = |host| {
-        world
-            .mesh
-            .peers_of(host)
-            .into_iter()
-            .map(move |peer| [host, peer])
-    };
+    let peers = |host| world.mesh.peers_of(host).into_iter().map(move |peer| [host, peer]);
     let links: Vec<_> = (0..shape.hosts()).flat_map(peers).collect();
     let (evidence, mut judge) = (&mut world.mesh.evidence, Judge::default());
     let mut owed = 0.0;
@@ -246,11 +200,7 @@ fn judge_stays_quiet(shape: Shape, periods: u64) {
         owed += links.len() as f64 * 0.001 * world.random.random_range(0.5..1.5);
         while owed > 0.0 {
             let is_burst = world.random.random_ratio(2, 13);
-            let lost = if is_burst {
-                world.random.random_range(1..=10)
-            } else {
-                1
-            };
+            let lost = if is_burst { world.random.random_range(1..=10) } else { 1 };
             let ends = links[world.random.random_range(0..links.len())];
             let link = evidence.links.entry(ends, evidence.round).unwrap();
             (link.lost[0], link.needs_life) = (link.lost[0] + lost, 0);
@@ -258,16 +208,9 @@ fn judge_stays_quiet(shape: Shape, periods: u64) {
         }
         evidence.links.next_period(evidence.round);
         judge.next_period(evidence, &world.fleet);
-        assert_eq!(
-            judge.findings(evidence, &world.fleet, 0).broken,
-            [],
-            "period {period}"
-        );
+        assert_eq!(judge.findings(evidence, &world.fleet, 0).broken, [], "period {period}");
     }
-    println!(
-        "{} hosts, {periods} periods of the judge alone: no incident",
-        shape.hosts()
-    );
+    println!("{} hosts, {periods} periods of the judge alone: no incident", shape.hosts());
 }
 
 fn number(variable: &str, default: u64) -> u64 {

@@ -32,10 +32,7 @@ fn dead_rack_is_only_down() {
         world.dead.clear();
         world.run(200);
         assert_eq!(world.history(), ["down rack=r2"], "seed {seed}");
-        assert_eq!(
-            (world.mesh.agents().reporting, world.mesh.agents().passive),
-            (115, 5)
-        );
+        assert_eq!((world.mesh.agents().reporting, world.mesh.agents().passive), (115, 5));
     }
 }
 
@@ -92,19 +89,13 @@ fn liar_opens_nothing() {
                 .for_each(|peer| (peer.lost, peer.streak) = (peer.sent, 200));
         },
         |report| {
-            report
-                .peers
-                .iter_mut()
-                .for_each(|peer| peer.delay = u32::MAX);
+            report.peers.iter_mut().for_each(|peer| peer.delay = u32::MAX);
         },
         |report| {
             report.peers = report
                 .peers
                 .iter()
-                .map(|peer| heartprobe_mesh_agent::wire::PeerReport {
-                    lost: peer.sent,
-                    ..*peer
-                })
+                .map(|peer| heartprobe_mesh_agent::wire::PeerReport { lost: peer.sent, ..*peer })
                 .take(2)
                 .cycle()
                 .take(40)
@@ -148,10 +139,7 @@ fn loss_is_one_incident_from_beginning_to_end() {
         world.restart_monitor();
         world.run(200);
         let open = world.tracker.open();
-        assert_eq!(
-            (open[0].recovered, open[0].headline.severity),
-            (None, Severity::Warning)
-        );
+        assert_eq!((open[0].recovered, open[0].headline.severity), (None, Severity::Warning));
         world.faults.clear();
         world.run(120);
         assert_eq!(world.history(), ["loss site=s0<>site=s2"], "seed {seed}");
@@ -172,9 +160,7 @@ fn loss_right_after_a_cut_nearby_has_its_own_scope() {
         world.run(120);
         let open = world.tracker.open();
         assert_eq!(
-            open.iter()
-                .map(|open| open.headline.scope_text())
-                .collect::<Vec<_>>(),
+            open.iter().map(|open| open.headline.scope_text()).collect::<Vec<_>>(),
             ["rack=r5<>*"],
             "seed {seed}"
         );
@@ -190,9 +176,7 @@ fn loss_right_after_a_cut_nearby_has_its_own_scope() {
 fn incident_narrows_when_only_a_rack_of_its_site_stays_lossy() {
     let shape = Shape::new(3, 3, 4);
     let mut world = World::warm(shape, 0);
-    world.faults = [0, 2]
-        .map(|other| between(shape, [1, other], |_, _| 0.02))
-        .into();
+    world.faults = [0, 2].map(|other| between(shape, [1, other], |_, _| 0.02)).into();
     world.run(100);
     world.faults = vec![uplink(shape, 4, 0.03)];
     world.run(240);
@@ -209,10 +193,7 @@ fn growing_loss_continues_as_critical() {
     }
     assert_eq!(world.history(), ["loss rack=r1<>*"; 2]);
     let open = world.tracker.open();
-    assert_eq!(
-        (open.len(), open[0].headline.severity),
-        (1, Severity::Critical)
-    );
+    assert_eq!((open.len(), open[0].headline.severity), (1, Severity::Critical));
 }
 
 #[test]
@@ -220,14 +201,9 @@ fn pair_of_racks_is_found_in_turn_and_then_stays_measured() {
     let shape = Shape::new(1, 40, 10);
     let mut world = World::warm(shape, 0);
     let is_cut = move |packet: Packet| {
-        matches!(
-            [packet.from, packet.to].map(|host| shape.rack(host)),
-            [7, 31] | [31, 7]
-        )
+        matches!([packet.from, packet.to].map(|host| shape.rack(host)), [7, 31] | [31, 7])
     };
-    world
-        .faults
-        .push(Box::new(move |packet| is_cut(packet).into()));
+    world.faults.push(Box::new(move |packet| is_cut(packet).into()));
     world.run(1_900);
     assert_eq!(world.history(), ["partition rack=r31<>rack=r7"]);
     world.faults.clear();
@@ -240,10 +216,7 @@ fn scope_is_the_layer_that_fails() {
     let cases: [(IsCut, &[&str]); 5] = [
         (|[a, b], _| a != b, &["partition site=*<>site=*"]),
         (|[a, b], _| (a == 1) != (b == 1), &["partition site=s1<>*"]),
-        (
-            |sites, [a, b]| sites == [1, 1] && a != b,
-            &["partition site=s1<>site=s1"],
-        ),
+        (|sites, [a, b]| sites == [1, 1] && a != b, &["partition site=s1<>site=s1"]),
         (
             |[a, b], _| a.min(b) == 0 && matches!(a.max(b), 1 | 2),
             &["partition site=s0<>site=s1", "partition site=s0<>site=s2"],
@@ -255,11 +228,7 @@ fn scope_is_the_layer_that_fails() {
         let mut world = World::warm(shape, 0);
         world.faults.push(Box::new(move |packet| {
             let ends = [packet.from, packet.to];
-            is_cut(
-                ends.map(|host| shape.site(host)),
-                ends.map(|host| shape.rack(host)),
-            )
-            .into()
+            is_cut(ends.map(|host| shape.site(host)), ends.map(|host| shape.rack(host))).into()
         }));
         world.run(120);
         assert_eq!(world.history(), expected);
@@ -279,10 +248,7 @@ fn loss_that_the_monitor_sees_too_is_one_incident() {
         world.run(300);
         world.lossy.clear();
         world.run(40);
-        assert_eq!(
-            (world.history(), world.tracker.open().len()),
-            (vec![expected.to_owned()], 0)
-        );
+        assert_eq!((world.history(), world.tracker.open().len()), (vec![expected.to_owned()], 0));
     }
 }
 
@@ -293,10 +259,7 @@ fn lossy_path_does_not_mask_a_worse_host() {
     world.run(90);
     world.lossy.insert(4, 300);
     world.run(30);
-    assert_eq!(
-        world.history(),
-        ["loss site=s0<>site=s1", "loss target=all/h4"]
-    );
+    assert_eq!(world.history(), ["loss site=s0<>site=s1", "loss target=all/h4"]);
 }
 
 #[test]
@@ -326,19 +289,12 @@ fn slow_path_is_named_and_survives_a_restart() {
 fn refusing_host_is_not_pinged() {
     let mut world = World::new(SHAPE, 0);
     world.agents[5] = Some(MeshAgent::new(None));
-    world
-        .faults
-        .push(Box::new(|packet| (packet.to == 5).into()));
+    world.faults.push(Box::new(|packet| (packet.to == 5).into()));
     // Until all assignments are renewed.
     world.run(((heartprobe_mesh_agent::RENEWAL + 3) * heartprobe_mesh_agent::PERIOD).into());
-    world.faults.push(Box::new(|packet| {
-        panic_if(packet.to == 5 || packet.from == 5)
-    }));
+    world.faults.push(Box::new(|packet| panic_if(packet.to == 5 || packet.from == 5)));
     world.run(20);
-    assert_eq!(
-        (world.history().len(), world.mesh.agents().refusing),
-        (0, 1)
-    );
+    assert_eq!((world.history().len(), world.mesh.agents().refusing), (0, 1));
 }
 
 fn panic_if(is_forbidden: bool) -> f64 {
@@ -357,10 +313,7 @@ fn reach_is_never_later_than_the_death() {
     world.run(12);
     let reaches: Vec<_> = world.mesh.reaches().collect();
     assert!(reaches.iter().any(|reach| reach.host == TargetIndex(9)));
-    assert!(
-        reaches.iter().all(|reach| reach.at.0 <= death * SECOND),
-        "{reaches:?}"
-    );
+    assert!(reaches.iter().all(|reach| reach.at.0 <= death * SECOND), "{reaches:?}");
 }
 
 #[test]
@@ -375,16 +328,9 @@ fn matrix_leads_from_sites_to_pairs_of_hosts() {
     );
     assert_eq!(sites.cells.len(), 9);
     for cell in &sites.cells {
-        assert_eq!(
-            cell.loss > 0.1,
-            cell.row == 2 || cell.column == 2,
-            "{cell:?}"
-        );
+        assert_eq!(cell.loss > 0.1, cell.row == 2 || cell.column == 2, "{cell:?}");
         let expected = 0.000_2 + 0.02 * cell.row.abs_diff(cell.column) as f32;
-        assert!(
-            (cell.delay_seconds.unwrap() / expected - 1.0).abs() < 0.01,
-            "{cell:?}"
-        );
+        assert!((cell.delay_seconds.unwrap() / expected - 1.0).abs() < 0.01, "{cell:?}");
     }
     let racks = world.mesh.matrix("site=s2", "site=s2").unwrap();
     assert_eq!(
@@ -392,33 +338,22 @@ fn matrix_leads_from_sites_to_pairs_of_hosts() {
         ["r8", "r9", "r10", "r11"]
     );
     assert!(
-        racks
-            .cells
-            .iter()
-            .all(|cell| (cell.loss > 0.9) == ((cell.row == 2) != (cell.column == 2)))
+        racks.cells.iter().all(|cell| (cell.loss > 0.9) == ((cell.row == 2) != (cell.column == 2)))
     );
     let hosts = world.mesh.matrix(&racks.rows[2].zone, "rack=r9").unwrap();
     assert!(
         hosts.pairs.len() >= 10
-            && hosts
-                .pairs
-                .iter()
-                .all(|pair| pair.cut && pair.from.id.target.starts_with("h10")),
+            && hosts.pairs.iter().all(|pair| pair.cut && pair.from.id.target.starts_with("h10")),
         "{hosts:?}"
     );
     let error = world.mesh.matrix("rack=r99", "").unwrap_err().to_string();
-    assert!(
-        error.contains("no zone \"rack=r99\"") && error.contains("such as site=s"),
-        "{error}"
-    );
+    assert!(error.contains("no zone \"rack=r99\"") && error.contains("such as site=s"), "{error}");
 }
 
 #[test]
 fn matrix_shows_heavy_loss_truly_over_a_turn() {
     let mut world = World::warm(SHAPE, 0);
-    world.faults.push(Box::new(
-        |packet: Packet| if packet.is_pong { 0.0 } else { 0.6 },
-    ));
+    world.faults.push(Box::new(|packet: Packet| if packet.is_pong { 0.0 } else { 0.6 }));
     world.run(100);
     let mut losses = Vec::new();
     for _ in 0..30 {

@@ -30,9 +30,7 @@ fn merged_cells_have_the_same_trials_for_any_two_suspects() {
         &mut Hosts::default(),
     );
     let leaves = zones[ROOT].leaves.clone();
-    let pairs = leaves
-        .clone()
-        .flat_map(|from| leaves.clone().map(move |to| [from, to]));
+    let pairs = leaves.clone().flat_map(|from| leaves.clone().map(move |to| [from, to]));
     let cells: Vec<_> = pairs.zip((1_u16..).map(f32::from)).collect();
     assert_eq!(cells.len(), 144);
     let mut suspects = BTreeSet::new();
@@ -46,11 +44,7 @@ fn merged_cells_have_the_same_trials_for_any_two_suspects() {
             let both = [suspect, taken];
             let merged = merge_cells(&zones, both.into_iter(), cells.iter().copied());
             assert!(merged.len() < cells.len(), "{both:?}");
-            assert_eq!(
-                trials(&zones, &merged, both),
-                trials(&zones, &cells, both),
-                "{both:?}"
-            );
+            assert_eq!(trials(&zones, &merged, both), trials(&zones, &cells, both), "{both:?}");
         }
     }
 }

@@ -99,19 +99,11 @@ fn host(address: SocketAddr) -> u32 {
 }
 
 pub fn route() -> Route {
-    Route {
-        socket: 0,
-        monitor: ([192, 0, 2, 1], 9).into(),
-        local: None,
-        key: KEYS[0],
-    }
+    Route { socket: 0, monitor: ([192, 0, 2, 1], 9).into(), local: None, key: KEYS[0] }
 }
 
 fn locale() -> Locale {
-    Locale {
-        zone: jiff::tz::TimeZone::UTC,
-        url: String::new(),
-    }
+    Locale { zone: jiff::tz::TimeZone::UTC, url: String::new() }
 }
 
 impl World {
@@ -166,8 +158,7 @@ impl World {
     }
 
     pub fn kill(&mut self, hosts: impl IntoIterator<Item = u32>) {
-        self.dead
-            .extend(hosts.into_iter().map(|host| (host, self.second)));
+        self.dead.extend(hosts.into_iter().map(|host| (host, self.second)));
     }
 
     /// Returns kind and scope of all incidents so far.
@@ -198,36 +189,20 @@ impl World {
     }
 
     fn run_monitor(&mut self) {
-        let (now, time) = (
-            Moment(self.second * SECOND),
-            (self.start + self.second) * 1_000,
-        );
-        let dead = self
-            .dead
-            .keys()
-            .filter_map(|&host| match self.condition(TargetIndex(host)) {
-                HostCondition::Well => None,
-                HostCondition::Silent => Some((TargetIndex(host), Liveness::Doubtful)),
-                _ => Some((TargetIndex(host), Liveness::Down)),
-            });
+        let (now, time) = (Moment(self.second * SECOND), (self.start + self.second) * 1_000);
+        let dead = self.dead.keys().filter_map(|&host| match self.condition(TargetIndex(host)) {
+            HostCondition::Well => None,
+            HostCondition::Silent => Some((TargetIndex(host), Liveness::Doubtful)),
+            _ => Some((TargetIndex(host), Liveness::Down)),
+        });
         let unwell: Vec<_> = dead
-            .chain(
-                self.maintenance
-                    .iter()
-                    .map(|&host| (TargetIndex(host), Liveness::Maintenance)),
-            )
+            .chain(self.maintenance.iter().map(|&host| (TargetIndex(host), Liveness::Maintenance)))
             .collect();
         let open = self.tracker.open();
-        let watched = open
-            .iter()
-            .filter_map(|open| WatchedPath::of(&open.headline, open.measurement, time));
+        let watched =
+            open.iter().filter_map(|open| WatchedPath::of(&open.headline, open.measurement, time));
         let watched: Vec<_> = watched.collect();
-        self.mesh.tick(&Tick {
-            now,
-            time,
-            unwell: &unwell,
-            watched: &watched,
-        });
+        self.mesh.tick(&Tick { now, time, unwell: &unwell, watched: &watched });
         // Over a whole period, as agents that start at random times.
         let most = self.shape.hosts().div_ceil(10) as usize;
         for (to, bytes) in self.mesh.invite(most) {
@@ -244,19 +219,12 @@ impl World {
             peers: &[],
         });
         self.tracker = tracker;
-        self.opened.extend(
-            changes
-                .opened
-                .into_iter()
-                .map(|incident| (self.second, incident)),
-        );
+        self.opened.extend(changes.opened.into_iter().map(|incident| (self.second, incident)));
     }
 
     fn tell_agent(&mut self, host: u32, bytes: &[u8], now: Moment) {
         let (header, body, _) = wire::decode(bytes, &KEYS).unwrap();
-        let agent = self.agents[host as usize]
-            .as_mut()
-            .filter(|_| !self.dead.contains_key(&host));
+        let agent = self.agents[host as usize].as_mut().filter(|_| !self.dead.contains_key(&host));
         if let Some(answer) =
             agent.and_then(|agent| agent.hear((header, body), route(), now, |_| true))
         {
@@ -279,11 +247,7 @@ impl World {
 
     fn passes(&mut self, packet: Packet) -> bool {
         let is_dead = !self.dead.is_empty() && self.dead.contains_key(&packet.to);
-        let passes: f64 = self
-            .faults
-            .iter()
-            .map(|fault| 1.0 - fault(packet))
-            .product();
+        let passes: f64 = self.faults.iter().map(|fault| 1.0 - fault(packet)).product();
         !is_dead && (passes >= 1.0 || self.random.random::<f64>() < passes)
     }
 
@@ -301,23 +265,14 @@ impl World {
         for due in sent.pings.drain(..) {
             let (to, port) = (host(due.to), due.port);
             let ping = wire::mark_ping(Message::ping(due.number, due.seq, from, 0), due.zone);
-            if !self.passes(Packet {
-                from,
-                to,
-                port,
-                is_pong: false,
-            }) {
+            if !self.passes(Packet { from, to, port, is_pong: false }) {
                 continue;
             }
             self.arrivals[self.shape.rack(to) as usize].push((to, ping));
             let [one, other] = [from, to].map(|host| u64::from(self.shape.site(host)));
             let micros = 200 + 1_000 * (20 * one.abs_diff(other) + (self.delay)(from, to));
-            if self.passes(Packet {
-                from: to,
-                to: from,
-                port,
-                is_pong: true,
-            }) && let Some(agent) = &mut self.agents[from as usize]
+            if self.passes(Packet { from: to, to: from, port, is_pong: true })
+                && let Some(agent) = &mut self.agents[from as usize]
             {
                 agent.hear_pong(&ping.pong(0, 0, 0, 0), due.to, now + micros * 1_000);
             }
@@ -338,22 +293,12 @@ impl FleetView for World {
     }
 
     fn unwell(&self) -> Vec<TargetIndex> {
-        self.dead
-            .keys()
-            .chain(self.lossy.keys())
-            .map(|&host| TargetIndex(host))
-            .collect()
+        self.dead.keys().chain(self.lossy.keys()).map(|&host| TargetIndex(host)).collect()
     }
 
     /// The verdicts come as late as the default settings allow.
     fn condition(&self, host: TargetIndex) -> HostCondition {
-        let symptom = |kind| {
-            HostCondition::Symptom(Symptom {
-                kind,
-                service: None,
-                since: 0,
-            })
-        };
+        let symptom = |kind| HostCondition::Symptom(Symptom { kind, service: None, since: 0 });
         match self.dead.get(&host.0).map(|since| self.second - since) {
             Some(16..) => symptom(IncidentKind::Down),
             Some(11..) => HostCondition::Silent,

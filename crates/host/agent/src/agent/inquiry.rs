@@ -148,12 +148,7 @@ mod tests {
     const DEAD: Answer = |query| state_query::with_state(query.ack(), State::Dead);
     const OLDER: Answer = |query| query.ack_expecting(5_000, 15_000);
     const ELSEWHERE: Answer = |query| query.ack_elsewhere();
-    const RECORDED: Answer = |query| {
-        UP(Message {
-            epoch: !query.epoch,
-            ..query
-        })
-    };
+    const RECORDED: Answer = |query| UP(Message { epoch: !query.epoch, ..query });
 
     async fn ask(answers: &[Answer]) -> Liveness {
         let (key, mut monitors) = (Key::from_bytes([7; 16]), Vec::new());
@@ -164,38 +159,23 @@ mod tests {
                 let mut bytes = [0; LEN];
                 while let Ok((_, from)) = socket.recv_from(&mut bytes).await {
                     let query = Packet::from_bytes(&bytes).unwrap().message().unwrap();
-                    let _ = socket
-                        .send_to(&answer(query).encode(&key).to_bytes(), from)
-                        .await;
+                    let _ = socket.send_to(&answer(query).encode(&key).to_bytes(), from).await;
                 }
             });
         }
         let (host, service, keys) = ("web-1".into(), "app".into(), [key; 2]);
-        Inquiry {
-            host,
-            service,
-            keys,
-            monitors,
-        }
-        .run()
-        .await
+        Inquiry { host, service, keys, monitors }.run().await
     }
 
     #[tokio::test]
     async fn most_observers_must_see_the_service_up() {
-        for answers in [
-            &[UP][..],
-            &[UP, DEAD, UP],
-            &[ELSEWHERE, ELSEWHERE, UP],
-            &[ELSEWHERE, RECORDED, UP],
-        ] {
+        for answers in
+            [&[UP][..], &[UP, DEAD, UP], &[ELSEWHERE, ELSEWHERE, UP], &[ELSEWHERE, RECORDED, UP]]
+        {
             assert_eq!(ask(answers).await, Liveness::UpAtMonitors);
         }
         for (answers, reason) in [
-            (
-                &[UP, DEAD][..],
-                "1 of 2 monitors see app up; mon-1 says dead",
-            ),
+            (&[UP, DEAD][..], "1 of 2 monitors see app up; mon-1 says dead"),
             (&[UP, RECORDED, RECORDED], "mon-2 does not answer"),
             (&[OLDER], "needs an upgrade"),
             (&[ELSEWHERE], "no monitor confirms it"),

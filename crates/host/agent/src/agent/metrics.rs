@@ -35,18 +35,12 @@ impl Metrics {
         .const_label("ebpf", heartprobe_rows::EBPF_DIGEST);
         register(&registry, IntGauge::with_opts(build)).set(1);
         register(&registry, Ok(log::LOST.clone()));
-        let beats = Opts::new(
-            "heartprobe_agent_beats_total",
-            "Beats of a service sent to a monitor.",
-        );
-        let acks = Opts::new(
-            "heartprobe_agent_acks_total",
-            "Acks of a service's beats by a monitor.",
-        );
-        let check_up = Opts::new(
-            "heartprobe_agent_check_up",
-            "Whether the last check of a service passed.",
-        );
+        let beats =
+            Opts::new("heartprobe_agent_beats_total", "Beats of a service sent to a monitor.");
+        let acks =
+            Opts::new("heartprobe_agent_acks_total", "Acks of a service's beats by a monitor.");
+        let check_up =
+            Opts::new("heartprobe_agent_check_up", "Whether the last check of a service passed.");
         let restarts = Opts::new(
             "heartprobe_agent_restarts_total",
             "Restarts of a service that failed, by result.",
@@ -64,10 +58,7 @@ impl Metrics {
             beats: register(&registry, IntCounterVec::new(beats, &each)),
             acks: register(&registry, IntCounterVec::new(acks, &each)),
             check_up: register(&registry, IntGaugeVec::new(check_up, &["service"])),
-            restarts: register(
-                &registry,
-                IntCounterVec::new(restarts, &["service", "result"]),
-            ),
+            restarts: register(&registry, IntCounterVec::new(restarts, &["service", "result"])),
             last_ack: register(&registry, GaugeVec::new(last_ack, &["monitor"])),
             registry,
         }
@@ -169,12 +160,8 @@ mod tests {
         metrics.keep(|service| service == "a", |monitor| monitor == "m");
         let text = TextEncoder::new().encode_to_string(&metrics.registry.gather());
         let text = text.unwrap();
-        let lines = text
-            .lines()
-            .filter(|line| line.starts_with("heartprobe_agent"));
-        let series: Vec<&str> = lines
-            .filter_map(|line| Some(line.split_once(' ')?.0))
-            .collect();
+        let lines = text.lines().filter(|line| line.starts_with("heartprobe_agent"));
+        let series: Vec<&str> = lines.filter_map(|line| Some(line.split_once(' ')?.0)).collect();
         assert_eq!(
             series,
             [

@@ -160,11 +160,7 @@ impl MonitorLink {
     /// Notes a beat that is to be repeated until it is answered. A monitor that has stopped answering gets each beat once.
     pub fn expect_answer(&mut self, service: &str, beat: Message) {
         if self.acks && !self.silent {
-            let open = OpenBeat {
-                beat,
-                left: REPEATS,
-                has_abstained: false,
-            };
+            let open = OpenBeat { beat, left: REPEATS, has_abstained: false };
             self.unanswered.insert(service.to_owned(), open);
         }
     }
@@ -212,10 +208,7 @@ impl MonitorLink {
 
     /// Returns the shortest beat interval that the monitor has asked for, over all services.
     pub fn expected_interval(&self) -> Option<Duration> {
-        self.services
-            .values()
-            .filter_map(|known| known.interval)
-            .min()
+        self.services.values().filter_map(|known| known.interval).min()
     }
 
     /// Returns its newest ack for this service.

@@ -94,10 +94,7 @@ impl NoteSchedule {
         if let Some(known) = &mut self.failure {
             let differs = known.failure.reason() != failure.reason();
             known.differs_since = differs.then(|| known.differs_since.unwrap_or(now));
-            if known
-                .differs_since
-                .is_some_and(|since| now < since + SETTLE)
-            {
+            if known.differs_since.is_some_and(|since| now < since + SETTLE) {
                 return;
             }
         }
@@ -143,12 +140,7 @@ impl NoteSchedule {
 
     /// Adds a phase that the restart with this number has just reached.
     pub fn add_restart(&mut self, number: u64, phase: RestartPhase, now: Instant) {
-        self.restarts.push(ScheduledRestart {
-            number,
-            phase,
-            at: now,
-            sent: 0,
-        });
+        self.restarts.push(ScheduledRestart { number, phase, at: now, sent: 0 });
     }
 
     /// Returns the notes to send now.

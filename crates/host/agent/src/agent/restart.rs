@@ -135,11 +135,7 @@ impl RestartHistory {
 
     /// Returns when it may be restarted again, if it was restarted too often within the last hour.
     fn exhausted_until(&mut self, limits: RestartLimits, now: Instant) -> Option<Instant> {
-        while self
-            .restarts
-            .front()
-            .is_some_and(|&first| now >= first + HOUR)
-        {
+        while self.restarts.front().is_some_and(|&first| now >= first + HOUR) {
             self.restarts.pop_front();
         }
         // The limit may have been lowered.
@@ -242,10 +238,7 @@ mod tests {
         assert_eq!(steps, [wait, wait, refused, wait, wait], "told once");
         assert_eq!(fail(LIMITS, Some(10)), RestartStep::Restart);
 
-        let careless = RestartLimits {
-            min_available_memory: 0,
-            ..LIMITS
-        };
+        let careless = RestartLimits { min_available_memory: 0, ..LIMITS };
         let obstacle = RestartHistory::default().obstacle(careless, None, now);
         assert_eq!(obstacle, None, "it does not matter");
     }

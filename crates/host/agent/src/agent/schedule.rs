@@ -39,12 +39,7 @@ struct Schedule {
 
 impl Schedule {
     fn new(interval: Duration, timeout: Duration, now: Instant) -> Self {
-        Self {
-            interval,
-            timeout,
-            regular: now,
-            repeats: None,
-        }
+        Self { interval, timeout, regular: now, repeats: None }
     }
 
     /// Takes the next check. Returns when it begins, and whether it is a repeat.
@@ -85,11 +80,7 @@ pub async fn run(
         sleep_until(due).await;
         let result = wanted.check.examine(wanted.timeout).await;
         schedule.record(result.outcome.is_ok(), *slack.borrow(), Instant::now());
-        let report = CheckReport {
-            service,
-            result,
-            is_repeat,
-        };
+        let report = CheckReport { service, result, is_repeat };
         if reports.send(report).await.is_err() {
             return;
         }

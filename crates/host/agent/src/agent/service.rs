@@ -105,10 +105,7 @@ impl ServiceWatch {
 
     /// Returns the same service with these beats.
     pub fn with_sequence(&self, sequence: BeatSequence) -> Self {
-        Self {
-            sequence,
-            ..self.clone()
-        }
+        Self { sequence, ..self.clone() }
     }
 
     /// Gives it a check. If the check is the same as before, its last result still counts. A
@@ -121,9 +118,7 @@ impl ServiceWatch {
     ) -> watch::Receiver<Duration> {
         let check = wanted.check.to_string();
         let before = self.watched.take();
-        let is_starting = before
-            .as_ref()
-            .is_none_or(|before| before.starts_until.is_some());
+        let is_starting = before.as_ref().is_none_or(|before| before.starts_until.is_some());
         let before = before.filter(|known| known.check == check);
         if (before.as_ref()).is_none_or(|before| before.sends_output != wanted.sends_output) {
             self.notes.clear_failure();
@@ -348,10 +343,7 @@ impl ServiceWatch {
         };
         let kind = outcome.as_ref().copied().map_err(discriminant);
         let before = watched.logged.replace(kind);
-        let reason = watched
-            .failure
-            .as_ref()
-            .map(|failure| failure.for_monitors("", None));
+        let reason = watched.failure.as_ref().map(|failure| failure.for_monitors("", None));
         let reason = reason.map(|reason| (reason.kind, reason.number));
         let has_new_reason = (watched.logged_reason)
             .is_some_and(|(logged, since)| Some(logged) != reason && now >= since + LOG_PAUSE);

@@ -68,9 +68,7 @@ pub async fn run(config: AgentConfig) -> anyhow::Result<Trial> {
             let row = ResultRow {
                 name: monitor.text.to_string(),
                 what: "monitor".into(),
-                found: query
-                    .ask(monitor, BeatSocket::open(config.keys).await)
-                    .await,
+                found: query.ask(monitor, BeatSocket::open(config.keys).await).await,
             };
             (index, vec![row])
         });
@@ -145,10 +143,8 @@ struct ServiceQuery {
 
 impl ServiceQuery {
     async fn ask(&self, monitor: EndpointName, socket: BeatSocket) -> Result<String, Problem> {
-        let address = MonitorEndpoint::follow(monitor)
-            .first_lookup()
-            .await
-            .map_err(Problem::Failed)?;
+        let address =
+            MonitorEndpoint::follow(monitor).first_lookup().await.map_err(Problem::Failed)?;
         let mut open: HashSet<&str> = self.services.iter().map(|name| &**name).collect();
         let mut unknown = Vec::new();
         for _ in 0..ATTEMPTS {
@@ -188,9 +184,7 @@ impl ServiceQuery {
             let mut open: Vec<&str> = open.into_iter().collect();
             open.sort_unstable();
             let open = open.join(", ");
-            Err(Problem::Warning(format!(
-                "no answer from {address} about {open} of host {host}"
-            )))
+            Err(Problem::Warning(format!("no answer from {address} about {open} of host {host}")))
         }
     }
 
@@ -218,10 +212,7 @@ impl ServiceQuery {
 impl Trial {
     /// Returns whether all services work, and all monitors that answer know them.
     pub fn is_good(&self) -> bool {
-        !self
-            .rows
-            .iter()
-            .any(|row| matches!(row.found, Err(Problem::Failed(_))))
+        !self.rows.iter().any(|row| matches!(row.found, Err(Problem::Failed(_))))
     }
 }
 
@@ -293,11 +284,7 @@ mod tests {
         assert!(known.contains("knows host web-1"), "{known}");
         let unknown = found(LONG, |question| {
             let is_known = question.sent == identity("agent");
-            Some(if is_known {
-                question.ack()
-            } else {
-                question.refusal(BeatFate::Stranger)
-            })
+            Some(if is_known { question.ack() } else { question.refusal(BeatFate::Stranger) })
         });
         let unknown = unknown.await.unwrap_err();
         assert!(

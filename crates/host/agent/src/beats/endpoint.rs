@@ -66,11 +66,7 @@ impl EndpointName {
                 return Err(format!("{text} is a network; list the monitors one by one"));
             }
         };
-        Ok(Self {
-            text: text.into(),
-            host,
-            port: written.port.unwrap_or(BEAT_PORT),
-        })
+        Ok(Self { text: text.into(), host, port: written.port.unwrap_or(BEAT_PORT) })
     }
 
     /// Returns whether both are the same address or name, and port.
@@ -89,13 +85,8 @@ impl EndpointName {
         let found = found.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
         let mut found = found.map_err(|error| format!("cannot resolve {name}: {error}"))?;
         found.retain(|address| address::usable(address.ip()).is_ok());
-        let wanted = found
-            .iter()
-            .find(|address| (Some(**address) == last) != failed);
-        wanted
-            .or(found.first())
-            .copied()
-            .ok_or_else(|| format!("{name} has no usable address"))
+        let wanted = found.iter().find(|address| (Some(**address) == last) != failed);
+        wanted.or(found.first()).copied().ok_or_else(|| format!("{name} has no usable address"))
     }
 }
 
@@ -110,12 +101,7 @@ impl MonitorEndpoint {
         let text = name.text.clone();
         let task = matches!(name.host, EndpointHost::Name(_))
             .then(|| tokio::spawn(follow_name(name, addresses, requested)));
-        Self {
-            name: text,
-            found,
-            requests,
-            task,
-        }
+        Self { name: text, found, requests, task }
     }
 
     /// Returns the address, if it is known.
@@ -165,9 +151,7 @@ async fn follow_name(
     let (mut known, mut failed, mut unknown) = (None, false, false);
     let mut next_switch = Instant::now();
     loop {
-        let found = name
-            .look_up(known, failed && Instant::now() >= next_switch)
-            .await;
+        let found = name.look_up(known, failed && Instant::now() >= next_switch).await;
         match &found {
             Ok(address) => {
                 if known.is_some_and(|known| known != *address) {
@@ -185,11 +169,7 @@ async fn follow_name(
         if found.is_ok() || known.is_none() {
             addresses.send_replace(Some(found));
         }
-        let pause = if unknown {
-            RETRY_INTERVAL
-        } else {
-            LOOKUP_INTERVAL
-        };
+        let pause = if unknown { RETRY_INTERVAL } else { LOOKUP_INTERVAL };
         sleep(LOOKUP_PAUSE).await;
         let request = timeout(pause, requests.changed()).await;
         failed = request.is_ok() && *requests.borrow_and_update();
@@ -212,11 +192,7 @@ mod tests {
             name("mon-1.example.org:5000").host,
             EndpointHost::Name("mon-1.example.org".into())
         );
-        assert!(
-            EndpointName::parse("192.0.2.0/24")
-                .unwrap_err()
-                .contains("network")
-        );
+        assert!(EndpointName::parse("192.0.2.0/24").unwrap_err().contains("network"));
         assert!(EndpointName::parse("mon:port").is_err());
     }
 

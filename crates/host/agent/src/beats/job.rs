@@ -75,14 +75,8 @@ impl RunReport {
             Some(Outcome::Exit(status)) => (2, FAILED, status),
             Some(Outcome::Failed) => (2, FAILED, 0),
         };
-        let beat = Message::beat(
-            host,
-            job,
-            seq,
-            self.run,
-            self.sent.saturating_mul(1_000_000),
-        )
-        .with_details();
+        let beat = Message::beat(host, job, seq, self.run, self.sent.saturating_mul(1_000_000))
+            .with_details();
         Message {
             flags: beat.flags | JOB | flags | if self.has_output { OUTPUT } else { 0 },
             boot: self.boot,

@@ -52,10 +52,7 @@ impl BeatSocket {
     pub fn send(&self, beat: &Message, to: SocketAddr) -> io::Result<()> {
         let socket = if to.is_ipv4() { &self.v4 } else { &self.v6 };
         let socket = socket.as_ref().map_err(|error| {
-            io::Error::new(
-                error.kind(),
-                format!("cannot open a socket for {to}: {error}"),
-            )
+            io::Error::new(error.kind(), format!("cannot open a socket for {to}: {error}"))
         })?;
         let packet = beat.encode(&self.keys[0]).to_bytes();
         // Bypass tokio, which would wait for room in the buffer.

@@ -109,21 +109,13 @@ impl CommandCheck {
     }
 
     fn cannot_run(&self, error: &io::Error) -> Failure {
-        Failure::of_error(
-            Kind::CannotRun,
-            &format!("cannot run {}", self.program()),
-            error,
-        )
+        Failure::of_error(Kind::CannotRun, &format!("cannot run {}", self.program()), error)
     }
 
     async fn wait(&self, mut running: RunningCommand) -> Result<(), Failure> {
         let program = self.program();
         let lost = |error| {
-            Failure::of_error(
-                Kind::CannotCheck,
-                &format!("cannot wait for {program}"),
-                &error,
-            )
+            Failure::of_error(Kind::CannotCheck, &format!("cannot wait for {program}"), &error)
         };
         let status = running.wait().await.map_err(lost)?;
         if status.signal() == Some(Signal::TERM.as_raw()) {

@@ -36,10 +36,8 @@ pub fn failure(path: &Path, error: &io::Error) -> Failure {
     use io::ErrorKind::{NotADirectory, NotConnected, NotFound};
     match error.kind() {
         NotFound | NotADirectory | NotConnected => Fault::NoFile(path.to_owned()).into(),
-        _ => Failure::of_error(
-            Kind::CannotCheck,
-            &format!("cannot read {}", path.display()),
-            error,
-        ),
+        _ => {
+            Failure::of_error(Kind::CannotCheck, &format!("cannot read {}", path.display()), error)
+        }
     }
 }

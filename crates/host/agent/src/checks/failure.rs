@@ -122,11 +122,7 @@ pub enum Fault {
         "{} was written {} ago, not within {}",
         .path.display(), whole_seconds(*.age), show_duration(*.fresh)
     )]
-    OldFile {
-        path: PathBuf,
-        age: Duration,
-        fresh: Duration,
-    },
+    OldFile { path: PathBuf, age: Duration, fresh: Duration },
 }
 
 /// Returns whether the agent or its host has run out of descriptors or memory.

@@ -40,12 +40,7 @@ struct Sighting {
 impl FileCheck {
     /// Creates the check.
     pub fn new(path: PathBuf, fresh: Duration) -> Self {
-        Self {
-            path,
-            fresh,
-            disk: Disk::default(),
-            last: Mutex::default(),
-        }
+        Self { path, fresh, disk: Disk::default(), last: Mutex::default() }
     }
 
     /// Reads the time of its last change.

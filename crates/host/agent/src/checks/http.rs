@@ -20,9 +20,7 @@ pub struct HttpCheck {
 impl HttpCheck {
     /// Parses a URL.
     pub fn parse(url: &str) -> Result<Self, String> {
-        Ok(Self {
-            uri: parse_url(url).map_err(|error| error.to_string())?,
-        })
+        Ok(Self { uri: parse_url(url).map_err(|error| error.to_string())? })
     }
 
     /// Requests the page, without a proxy, and without following redirects.
@@ -42,9 +40,7 @@ impl HttpCheck {
             Ok(Err(HttpError::Connect { .. })) => {
                 deadline.for_service(server.connect(&addresses?)).await?;
                 // The port is open, so perhaps only the client's own lookup has failed.
-                deadline
-                    .for_service(async { Ok(self.request().await) })
-                    .await?
+                deadline.for_service(async { Ok(self.request().await) }).await?
             }
             Ok(answer) => answer,
             Err(late) => return addresses.and(Err(late)),
@@ -87,10 +83,7 @@ impl HttpCheck {
 fn failure(error: &HttpError) -> Failure {
     let text = error.to_string();
     match error {
-        HttpError::Tls {
-            cause: InvalidCertificate(why),
-            ..
-        } => match why {
+        HttpError::Tls { cause: InvalidCertificate(why), .. } => match why {
             Expired | ExpiredContext { .. } => Fault::ExpiredCertificate(text).into(),
             _ => Failure::unclear(Kind::CertificateUntrusted, text),
         },

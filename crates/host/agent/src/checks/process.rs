@@ -33,10 +33,7 @@ pub struct ProcessCheck {
 impl ProcessCheck {
     /// Creates the check.
     pub fn new(name: String) -> Self {
-        Self {
-            name,
-            found: AtomicU32::new(0),
-        }
+        Self { name, found: AtomicU32::new(0) }
     }
 
     /// Looks for a running process.

@@ -14,12 +14,8 @@ use super::{Deadline, Failure, Fault, failure::is_shortage};
 
 /// This host forbids the connection, or has no port, address or address family for it. A missing
 /// route is not among these, because the service may be the tunnel that provides the route.
-const LOCAL_ERRORS: [Errno; 4] = [
-    Errno::ACCESS,
-    Errno::PERM,
-    Errno::ADDRNOTAVAIL,
-    Errno::AFNOSUPPORT,
-];
+const LOCAL_ERRORS: [Errno; 4] =
+    [Errno::ACCESS, Errno::PERM, Errno::ADDRNOTAVAIL, Errno::AFNOSUPPORT];
 
 /// A TCP address.
 #[derive(Debug)]
@@ -44,11 +40,7 @@ impl TcpCheck {
             return Ok(vec![(ip, *port).into()]);
         }
         let unknown = |error| {
-            Failure::of_error(
-                Kind::NameUnresolved,
-                &format!("cannot resolve {host}"),
-                &error,
-            )
+            Failure::of_error(Kind::NameUnresolved, &format!("cannot resolve {host}"), &error)
         };
         let lookup = async { threads::look_up(host, *port).await.map_err(unknown) };
         deadline.for_checker("the name server", lookup).await
@@ -57,10 +49,8 @@ impl TcpCheck {
     /// Tries each address. A fault at one of them outweighs local errors at the others, as for
     /// `localhost` on a host without IPv6.
     pub(super) async fn connect(&self, addresses: &[SocketAddr]) -> Result<(), Failure> {
-        let mut failure = Failure::unclear(
-            Kind::NameUnresolved,
-            format!("{} has no address", self.host),
-        );
+        let mut failure =
+            Failure::unclear(Kind::NameUnresolved, format!("{} has no address", self.host));
         for address in addresses {
             let Err(error) = TcpStream::connect(address).await else {
                 return Ok(());
@@ -78,11 +68,7 @@ impl TcpCheck {
                 let server = self.to_string();
                 Fault::Connect { server, errno }.into()
             }
-            _ => Failure::of_error(
-                Kind::CannotCheck,
-                &format!("cannot connect to {self}"),
-                error,
-            ),
+            _ => Failure::of_error(Kind::CannotCheck, &format!("cannot connect to {self}"), error),
         }
     }
 }
@@ -90,10 +76,6 @@ impl TcpCheck {
 impl fmt::Display for TcpCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { host, port } = self;
-        if host.contains(':') {
-            write!(f, "[{host}]:{port}")
-        } else {
-            write!(f, "{host}:{port}")
-        }
+        if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
     }
 }

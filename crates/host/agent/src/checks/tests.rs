@@ -33,9 +33,7 @@ impl Check {
         let CheckResult { outcome, line } = self.examine(limit).await;
         let failure = outcome.expect_err("it should fail");
         assert_eq!(&*failure.for_monitors(self.program(), None).output, "");
-        failure
-            .for_monitors(self.program(), Some(&line))
-            .to_string()
+        failure.for_monitors(self.program(), Some(&line)).to_string()
     }
 }
 
@@ -66,10 +64,7 @@ fn is_unclear(outcome: Result<(), Failure>, because: &str) {
 #[tokio::test]
 async fn command_check_uses_the_exit_code() {
     assert_eq!(command(&["true"]).run(LIMIT).await, Ok(()));
-    is_broken(
-        command(&["sh", "-c", "exit 3"]).run(LIMIT).await,
-        "exited with 3",
-    );
+    is_broken(command(&["sh", "-c", "exit 3"]).run(LIMIT).await, "exited with 3");
     for (script, because) in [("kill -9 $$", "signal 9"), ("kill $$", "signal 15")] {
         is_broken(command(&["sh", "-c", script]).run(LIMIT).await, because);
     }
@@ -86,26 +81,14 @@ async fn command_check_uses_the_exit_code() {
 #[tokio::test]
 async fn failed_command_has_its_first_line_of_output() {
     for (script, reason) in [
-        (
-            "echo; echo one >&2; echo two; exit 2",
-            "sh exited with 2 (one)",
-        ),
+        ("echo; echo one >&2; echo two; exit 2", "sh exited with 2 (one)"),
         ("yes | head -c 1000000; exit 3", "sh exited with 3 (y)"),
-        (
-            "printf last; kill -9 $$",
-            "sh was killed by signal 9 (last)",
-        ),
+        ("printf last; kill -9 $$", "sh was killed by signal 9 (last)"),
     ] {
-        assert_eq!(
-            command(&["/bin/sh", "-c", script]).reason(LIMIT).await,
-            reason
-        );
+        assert_eq!(command(&["/bin/sh", "-c", script]).reason(LIMIT).await, reason);
     }
     let denied = command(&["/dev/null"]).reason(LIMIT).await;
-    assert!(
-        denied.starts_with("cannot check: permission denied (cannot run"),
-        "{denied}"
-    );
+    assert!(denied.starts_with("cannot check: permission denied (cannot run"), "{denied}");
 }
 
 #[tokio::test]
@@ -130,10 +113,8 @@ async fn hanging_command_is_killed_with_its_children() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("pid");
     // This one has left session and parent, so neither leads to it.
-    let script = format!(
-        "setsid sh -c 'sleep 600 & echo $! > {}' & wait; sleep 600",
-        file.display()
-    );
+    let script =
+        format!("setsid sh -c 'sleep 600 & echo $! > {}' & wait; sleep 600", file.display());
     let hanging = command(&["sh", "-c", &script]);
     // The file shows that the shell has started the other process.
     let pid = loop {
@@ -154,10 +135,7 @@ async fn hanging_command_is_killed_with_its_children() {
 async fn port_check_requires_an_open_port() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
-    let check = Check::Tcp(TcpCheck {
-        host: "127.0.0.1".into(),
-        port,
-    });
+    let check = Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port });
     assert_eq!(check.run(LIMIT).await, Ok(()));
     drop(listener);
     is_broken(check.run(LIMIT).await, "cannot connect to 127.0.0.1");
@@ -201,10 +179,7 @@ async fn http_check_requires_a_good_response() {
     // The kernel accepts the connection, and nobody answers.
     let mute = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/", mute.local_addr().unwrap());
-    is_broken(
-        page(&url, Duration::from_millis(50)).await,
-        "no result within 50ms",
-    );
+    is_broken(page(&url, Duration::from_millis(50)).await, "no result within 50ms");
 }
 
 #[tokio::test]
@@ -322,10 +297,7 @@ async fn process_check_finds_a_process_by_name() {
     let program: PathBuf = folder.path().join(name);
     fs::copy("/bin/sleep", &program).unwrap();
     let check = Check::Process(ProcessCheck::new(name.into()));
-    is_broken(
-        check.run(LIMIT).await,
-        "no running process is named heartprobe-sleeper-1",
-    );
+    is_broken(check.run(LIMIT).await, "no running process is named heartprobe-sleeper-1");
     let mut child = Ended(Program::new(&program).arg("600").spawn().unwrap());
     // A process that was just started may not have its name yet.
     let begun = Instant::now();
@@ -344,10 +316,5 @@ async fn process_check_finds_a_process_by_name() {
 async fn unknown_unit_does_not_pass() {
     let unit = "heartprobe-no-such.service".to_owned();
     // This machine may have no systemd.
-    assert!(
-        Check::Systemd(SystemdCheck { unit })
-            .run(LIMIT)
-            .await
-            .is_err()
-    );
+    assert!(Check::Systemd(SystemdCheck { unit }).run(LIMIT).await.is_err());
 }

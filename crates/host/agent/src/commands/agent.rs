@@ -27,11 +27,7 @@ use crate::{
   heartprobe agent --xdp eth0              answer pings inside the kernel")]
 pub struct AgentArgs {
     /// The configuration, see docs/reference/agent.md
-    #[arg(
-        long = "config.file",
-        value_name = "FILE",
-        default_value = "/etc/heartprobe/agent.yml"
-    )]
+    #[arg(long = "config.file", value_name = "FILE", default_value = "/etc/heartprobe/agent.yml")]
     config: PathBuf,
 
     /// Address for metrics [default: none]

@@ -195,16 +195,11 @@ impl BeatArgs {
             let (host, job) = job.split_once('/').unwrap_or((&host, job));
             return job::report(&self, job, host, key).await;
         }
-        let (service, session) = (
-            self.service.as_deref().unwrap_or_default(),
-            self.session_timeout.unwrap_or_default(),
-        );
+        let (service, session) =
+            (self.service.as_deref().unwrap_or_default(), self.session_timeout.unwrap_or_default());
         let sequence = BeatSequence::new(&host, service, session, self.ack, random::epoch()?);
         let names = self.to.iter().map(|name| &*name.text);
-        let textfile = self
-            .textfile
-            .as_ref()
-            .map(|path| Textfile::new(path, service, names));
+        let textfile = self.textfile.as_ref().map(|path| Textfile::new(path, service, names));
         let socket = BeatSocket::open([key; 2]).await;
         let mut sender = Sender::new(sequence, socket, self.to.clone(), textfile);
 
@@ -257,11 +252,7 @@ impl BeatArgs {
         };
         if self.exit_status {
             let has_worked = code == 0;
-            sender.report(if has_worked {
-                BeatReport::Works
-            } else {
-                BeatReport::Failed
-            });
+            sender.report(if has_worked { BeatReport::Works } else { BeatReport::Failed });
             let mut stop = stop_signal()?;
             let reported = tokio::select! {
                 reported = self.beat_once(sender) => reported,
@@ -298,10 +289,7 @@ impl BeatArgs {
         };
         for _ in 0..attempts {
             sender.beat(|to| !to.has_acked());
-            if sender
-                .listen(self.ack_timeout, Sender::all_have_acked)
-                .await
-            {
+            if sender.listen(self.ack_timeout, Sender::all_have_acked).await {
                 return true;
             }
         }

@@ -38,12 +38,7 @@ const LAST_CHANCE: Duration = Duration::from_millis(50);
 pub struct GuardArgs {
     /// A service that the agent checks, or that sends its own heartbeats [default: all that the
     /// agent checks]
-    #[arg(
-        long,
-        value_name = "NAME",
-        default_value = "",
-        hide_default_value = true
-    )]
+    #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     service: String,
 
     /// End the job when the service no longer lives: SIGTERM to its process group, then SIGKILL

@@ -39,14 +39,9 @@ impl Wrapped {
             unix::signal(SignalKind::hangup())?,
         ];
         Ok(match processes::spawn(command) {
-            Ok((child, awaited)) => Ok(Self {
-                child,
-                _awaited: awaited,
-                group: None,
-                terminate,
-                interrupt,
-                hangup,
-            }),
+            Ok((child, awaited)) => {
+                Ok(Self { child, _awaited: awaited, group: None, terminate, interrupt, hangup })
+            }
             Err(error) => Err(not_started(command.as_std(), &error)),
         })
     }
@@ -54,10 +49,7 @@ impl Wrapped {
     /// Works like [`Self::spawn`], but in a new process group, which [`Wrapped::stop`] ends.
     pub fn spawn_group(command: &mut Command) -> io::Result<Result<Self, u8>> {
         let started = Self::spawn(command.process_group(0))?;
-        Ok(started.map(|started| Self {
-            group: started.pid(),
-            ..started
-        }))
+        Ok(started.map(|started| Self { group: started.pid(), ..started }))
     }
 
     /// Waits for its end, and forwards signals until then. Returns the exit code.
@@ -106,9 +98,7 @@ impl Wrapped {
     }
 
     fn pid(&self) -> Option<Pid> {
-        self.child
-            .id()
-            .and_then(|id| Pid::from_raw(id.cast_signed()))
+        self.child.id().and_then(|id| Pid::from_raw(id.cast_signed()))
     }
 }
 
@@ -159,10 +149,9 @@ mod tests {
     #[tokio::test]
     async fn process_group_gets_limited_time_to_end() {
         let hour = Duration::from_hours(1);
-        for (script, grace) in [
-            ("sleep 1000 & wait", hour),
-            ("trap '' TERM; sleep 1000 & wait", Duration::ZERO),
-        ] {
+        for (script, grace) in
+            [("sleep 1000 & wait", hour), ("trap '' TERM; sleep 1000 & wait", Duration::ZERO)]
+        {
             let mut job = Wrapped::spawn_group(&mut shell(script)).unwrap().unwrap();
             let group = job.group.unwrap();
             job.stop(grace).await;

@@ -24,9 +24,7 @@ const KINDS: &[(&str, Reader)] = &[
         let file = field.folder.join(read_name(field)?);
         Some(Check::PidFile(PidFileCheck::new(file)))
     }),
-    ("process", |field| {
-        Some(Check::Process(ProcessCheck::new(read_name(field)?.into())))
-    }),
+    ("process", |field| Some(Check::Process(ProcessCheck::new(read_name(field)?.into())))),
     ("tcp", |field| read_tcp(field).map(Check::Tcp)),
     ("http", |field| {
         let check = HttpCheck::parse(read_name(field)?);
@@ -81,9 +79,8 @@ fn read_tcp(field: &Field<'_>) -> Option<TcpCheck> {
 pub(super) fn read_command(field: &Field<'_>) -> Option<CommandCheck> {
     if field.is_text() {
         let list = as_list(field.text()?.trim());
-        return field.refuse(format!(
-            "expected a list, since no shell reads the command: [{list}]"
-        ));
+        return field
+            .refuse(format!("expected a list, since no shell reads the command: [{list}]"));
     }
     let argv = field.items().map(|item| item.text().map(Into::into));
     let mut argv: Vec<String> = argv.collect::<Option<_>>()?;

@@ -44,9 +44,5 @@ pub(super) fn read(field: &Field<'_>) -> Option<RestartConfig> {
         per_hour: keys.per_hour.number_in(COUNTS).unwrap_or(DEFAULT.per_hour),
         min_available_memory: memory.unwrap_or(DEFAULT.min_available_memory),
     };
-    Some(RestartConfig {
-        command,
-        unit,
-        limits,
-    })
+    Some(RestartConfig { command, unit, limits })
 }

@@ -8,9 +8,7 @@ fn read(text: &str) -> Result<AgentConfig, String> {
     let mut problems = Problems::new(path::Path::new("agent.yml"));
     let folder = path::Path::new("/nonexistent");
     let agent = parse(text.as_bytes(), folder, &mut problems);
-    problems
-        .into_result(agent)
-        .map_err(|errors| errors.to_string())
+    problems.into_result(agent).map_err(|errors| errors.to_string())
 }
 
 /// Returns the errors of an invalid configuration.
@@ -67,12 +65,7 @@ services:
     let restarts: Vec<_> = { agent.services.iter() }
         .filter_map(|service| {
             let restart = service.on_failure.as_ref()?;
-            let RestartLimits {
-                failures,
-                wait,
-                per_hour,
-                min_available_memory,
-            } = restart.limits;
+            let RestartLimits { failures, wait, per_hour, min_available_memory } = restart.limits;
             Some((
                 restart.command.argv.join(" "),
                 failures,
@@ -83,16 +76,9 @@ services:
         })
         .collect();
     let by_systemd = "systemctl --no-ask-password restart -- db.service".into();
-    assert_eq!(
-        restarts,
-        [
-            (by_systemd, 3, 30, 3, 0),
-            ("/bin/restart -f".into(), 1, 60, 9, 10)
-        ]
-    );
-    let checks: Vec<String> = { agent.services.iter() }
-        .map(|service| service.check.to_string())
-        .collect();
+    assert_eq!(restarts, [(by_systemd, 3, 30, 3, 0), ("/bin/restart -f".into(), 1, 60, 9, 10)]);
+    let checks: Vec<String> =
+        { agent.services.iter() }.map(|service| service.check.to_string()).collect();
     assert_eq!(
         checks,
         [
@@ -106,10 +92,7 @@ services:
         ]
     );
     for word in ["off", "false"] {
-        let off = read(&format!(
-            "{{monitors: [a], reflect: {word}, socket: {word}}}"
-        ))
-        .unwrap();
+        let off = read(&format!("{{monitors: [a], reflect: {word}, socket: {word}}}")).unwrap();
         assert_eq!((off.reflect, off.socket), (None, None));
     }
 }
@@ -135,44 +118,20 @@ fn errors_name_their_place() {
     for (text, said) in [
         ("services: []", "agent.yml:1:1: monitors: missing"),
         ("monitors: []", "monitors: expected at least one monitor"),
-        (
-            "monitors: [a, a]",
-            "agent.yml:1:15: monitors[1]: duplicate monitor a",
-        ),
-        (
-            "monitors: [192.0.2.0/24]",
-            "is a network; list the monitors one by one",
-        ),
-        (
-            "{monitors: [a], beat_intervall: 5s}",
-            "did you mean beat_interval?",
-        ),
-        (
-            "{monitors: [a], interval: 5s}",
-            "the keys here are keys, host",
-        ),
-        (
-            "{monitors: [a], session_timeout: 50ms}",
-            "expected 100ms to 7days",
-        ),
+        ("monitors: [a, a]", "agent.yml:1:15: monitors[1]: duplicate monitor a"),
+        ("monitors: [192.0.2.0/24]", "is a network; list the monitors one by one"),
+        ("{monitors: [a], beat_intervall: 5s}", "did you mean beat_interval?"),
+        ("{monitors: [a], interval: 5s}", "the keys here are keys, host"),
+        ("{monitors: [a], session_timeout: 50ms}", "expected 100ms to 7days"),
         (
             "{monitors: [a], session_timeout: 5s, beat_interval: 6s}",
             "beat_interval: 6s is out of range: expected 10ms to 5s",
         ),
         ("{monitors: [a], beat_interval: 5}", "write 5s or 5ms"),
-        (
-            "{monitors: [a], ack: maybe}",
-            "expected one of true, false, on, off",
-        ),
+        ("{monitors: [a], ack: maybe}", "expected one of true, false, on, off"),
         ("{monitors: [a], reflect: of}", "did you mean off?"),
-        (
-            "{monitors: [a], reflect: {listen: [eth0]}}",
-            "invalid address \"eth0\"",
-        ),
-        (
-            "{monitors: [a], reflect: {xdp_mode: nativ}}",
-            "did you mean native?",
-        ),
+        ("{monitors: [a], reflect: {listen: [eth0]}}", "invalid address \"eth0\""),
+        ("{monitors: [a], reflect: {xdp_mode: nativ}}", "did you mean native?"),
         ("{monitors: [a], host: ''}", "host: empty"),
     ] {
         let all = says(text);
@@ -185,24 +144,12 @@ fn service_errors_are_reported() {
     for (service, said) in [
         ("{check: {process: a}}", "services[0].name: missing"),
         ("{name: a}", "services[0].check: missing"),
-        (
-            "{name: agent, check: {process: a}}",
-            "the agent's own beats",
-        ),
-        (
-            "{name: a, check: {}}",
-            "expected exactly one of systemd, pid_file",
-        ),
-        (
-            "{name: a, check: {process: a, tcp: 'a:1'}}",
-            "expected exactly one of",
-        ),
+        ("{name: agent, check: {process: a}}", "the agent's own beats"),
+        ("{name: a, check: {}}", "expected exactly one of systemd, pid_file"),
+        ("{name: a, check: {process: a, tcp: 'a:1'}}", "expected exactly one of"),
         ("{name: a, check: {sytemd: a}}", "did you mean systemd?"),
         ("{name: a, check: nginx}", "found a single value"),
-        (
-            "{name: a, check: {tcp: localhost}}",
-            "has no port; write HOST:PORT",
-        ),
+        ("{name: a, check: {tcp: localhost}}", "has no port; write HOST:PORT"),
         (
             "{name: a, check: {http: 'ftp://a/'}}",
             "services[0].check.http: invalid URL: expected http://HOST:PORT/PATH",
@@ -216,23 +163,11 @@ fn service_errors_are_reported() {
             r#"no shell reads the command: [sh, -c, "curl -f \"$URL\" || exit 1"]"#,
         ),
         ("{name: a, check: {command: []}}", "expected a program"),
-        (
-            "{name: a, check: {file: {path: /x}}}",
-            "file.fresh: missing",
-        ),
+        ("{name: a, check: {file: {path: /x}}}", "file.fresh: missing"),
         ("{name: a, check: {file: /x}}", "expected KEY: VALUE"),
-        (
-            "{name: a, check: {process: a}, interval: 1ms}",
-            "interval: 1ms is out of range",
-        ),
-        (
-            "{name: a, check: {process: a}, timeout: 0s}",
-            "timeout: 0s is out of range",
-        ),
-        (
-            "{name: a, check: {process: a}, intervall: 1s}",
-            "did you mean interval?",
-        ),
+        ("{name: a, check: {process: a}, interval: 1ms}", "interval: 1ms is out of range"),
+        ("{name: a, check: {process: a}, timeout: 0s}", "timeout: 0s is out of range"),
+        ("{name: a, check: {process: a}, intervall: 1s}", "did you mean interval?"),
         (
             "{name: a, check: {process: a}, on_failure: {failures: 2}}",
             "services[0].on_failure: expected either restart or command",

@@ -59,9 +59,8 @@ impl HostReflector {
         health: u32,
     ) -> anyhow::Result<Self> {
         let sockets = open_all(&places.listen, REFLECTOR_PORT)?;
-        let port = sockets
-            .first()
-            .map_or(Ok(REFLECTOR_PORT), |s| s.local_addr().map(|a| a.port()))?;
+        let port =
+            sockets.first().map_or(Ok(REFLECTOR_PORT), |s| s.local_addr().map(|a| a.port()))?;
         for socket in &sockets {
             tracing::info!("answering pings on {}", socket.local_addr()?);
         }
@@ -81,12 +80,7 @@ impl HostReflector {
         identity.set_host(short_identity(host));
         let reflector =
             SocketReflector::start_with(sockets, stamp_sockets, identity, &places.peers)?;
-        Ok(Self {
-            reflector,
-            loading: kernel::load(places, identity)?,
-            kernel: None,
-            identity,
-        })
+        Ok(Self { reflector, loading: kernel::load(places, identity)?, kernel: None, identity })
     }
 
     /// Updates health and clock, and starts answering in the kernel once its program is loaded. Call this once a second.

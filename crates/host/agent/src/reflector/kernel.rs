@@ -63,10 +63,7 @@ impl KernelReflector {
         identity: &Reflector,
         addresses: mpsc::Receiver<Vec<IpNet>>,
     ) -> anyhow::Result<Self> {
-        let mut reflector = Self {
-            kernel: ReflectKernel::load()?,
-            addresses,
-        };
+        let mut reflector = Self { kernel: ReflectKernel::load()?, addresses };
         reflector.set_addresses(&local_prefixes().context("reading this host's addresses")?)?;
         reflector.update(identity)?;
         for interface in &places.xdp {
@@ -102,8 +99,5 @@ impl KernelReflector {
 
 /// Returns whether an interface is virtual, that is, has no hardware device.
 fn is_virtual(interface: &str) -> bool {
-    !Path::new("/sys/class/net")
-        .join(interface)
-        .join("device")
-        .exists()
+    !Path::new("/sys/class/net").join(interface).join("device").exists()
 }

@@ -63,23 +63,15 @@ impl MeshPinger {
                 WireError::Malformed => Reflection::Malformed,
                 WireError::Forged => Reflection::Forged,
             })?;
-        let route = Route {
-            socket,
-            monitor: datagram.source,
-            local: datagram.local,
-            key,
-        };
+        let route = Route { socket, monitor: datagram.source, local: datagram.local, key };
         let may_ping = |ip| self.pinger.may_ping(ip, datagram.source.ip());
-        Ok(self
-            .agent
-            .hear((header, body), route, clock::monotonic(), may_ping))
+        Ok(self.agent.hear((header, body), route, clock::monotonic(), may_ping))
     }
 
     /// Notes a ping that is answered at `sent`, ns since the Unix epoch.
     pub(super) fn hear_ping(&mut self, ping: &Message, datagram: &ReceivedDatagram<'_>, sent: u64) {
         let waited = sent.saturating_sub(datagram.received_realtime);
-        self.agent
-            .hear_ping(ping, datagram.received, datagram.received + waited);
+        self.agent.hear_ping(ping, datagram.received, datagram.received + waited);
     }
 
     /// Runs a round if it is due. Reports leave by the reflector's `sockets`.
@@ -130,8 +122,7 @@ impl MeshPinger {
                         .and_then(|packet| packet.message().ok())
                         .filter(|pong| self.pinger.is_answer(pong))
                     {
-                        self.agent
-                            .hear_pong(&pong, datagram.source, datagram.received);
+                        self.agent.hear_pong(&pong, datagram.source, datagram.received);
                     }
                 }
                 if count < BATCH {
@@ -167,11 +158,7 @@ impl Transport for SocketTransport<'_> {
         let now = clock::monotonic();
         let message = wire::mark_ping(self.pinger.ping(ping.number, ping.seq, now), ping.zone);
         self.outbox.clear();
-        self.outbox.push(
-            ping.to,
-            ping.route.local,
-            message.encode(&ping.route.key).to_bytes(),
-        );
+        self.outbox.push(ping.to, ping.route.local, message.encode(&ping.route.key).to_bytes());
         matches!(port.as_ref()?.send(self.outbox, 0), Ok(1..)).then_some(now)
     }
 

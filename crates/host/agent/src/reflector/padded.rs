@@ -17,14 +17,9 @@ pub(super) fn answer(
     identity: &Reflector,
     sent: u64,
 ) -> Reflection {
-    let has_length = |ping: &Packet| {
-        ping.message()
-            .is_ok_and(|ping| ping.session as usize == datagram.length)
-    };
-    let ping = datagram
-        .bytes
-        .get(..LEN)
-        .and_then(|bytes| Packet::from_bytes(bytes).ok());
+    let has_length =
+        |ping: &Packet| ping.message().is_ok_and(|ping| ping.session as usize == datagram.length);
+    let ping = datagram.bytes.get(..LEN).and_then(|bytes| Packet::from_bytes(bytes).ok());
     let Some(ping) = ping.filter(|ping| has_length(ping) && datagram.length <= MAX_LENGTH) else {
         return Reflection::Malformed;
     };

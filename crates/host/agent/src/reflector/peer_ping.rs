@@ -19,9 +19,7 @@ pub struct PeerPolicy {
 impl PeerPolicy {
     /// Reads a network or a single address.
     pub fn parse_network(text: &str) -> Result<IpNet, String> {
-        let network = text
-            .parse()
-            .or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
+        let network = text.parse().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
         network.map_err(|_| {
             format!("invalid network {text:?}: expected one such as 192.0.2.0/24 or 2001:db8::/32")
         })
@@ -38,10 +36,7 @@ pub(super) struct PeerPinger {
 
 impl PeerPinger {
     pub(super) fn new(epoch: u32, policy: &PeerPolicy) -> Self {
-        Self {
-            epoch,
-            networks: policy.networks.as_deref().map(Arc::from),
-        }
+        Self { epoch, networks: policy.networks.as_deref().map(Arc::from) }
     }
 
     /// Returns whether a monitor may have this host ping `ip`. It must be a host's address, and not one that only this host can reach.

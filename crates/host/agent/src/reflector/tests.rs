@@ -15,23 +15,13 @@ const KEYS: [Key; 2] = [Key::from_bytes([1; 16]), Key::from_bytes([2; 16])];
 fn start(address: &str) -> (SocketReflector, SocketAddr) {
     let socket = listen(address.parse().unwrap()).unwrap();
     let at = socket.local_addr().unwrap();
-    let identity = maps::Reflector {
-        keys: KEYS,
-        boot: 5,
-        health: 6,
-        ..maps::Reflector::default()
-    };
-    (
-        SocketReflector::start(vec![socket], Vec::new(), identity).unwrap(),
-        at,
-    )
+    let identity = maps::Reflector { keys: KEYS, boot: 5, health: 6, ..maps::Reflector::default() };
+    (SocketReflector::start(vec![socket], Vec::new(), identity).unwrap(), at)
 }
 
 fn monitor() -> UdpSocket {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    socket
-        .set_read_timeout(Some(Duration::from_secs(5)))
-        .unwrap();
+    socket.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
     socket
 }
 
@@ -54,10 +44,7 @@ fn pong_comes_from_the_pinged_address() {
         let to = SocketAddr::new(address.parse::<IpAddr>().unwrap(), at.port());
         let (message, from) = pong(&monitor, to, 7, &KEYS[0]);
         assert_eq!(from, to);
-        assert_eq!(
-            (message.kind, message.target, message.seq),
-            (Kind::Pong, 3, 7)
-        );
+        assert_eq!((message.kind, message.target, message.seq), (Kind::Pong, 3, 7));
         assert_eq!((message.epoch, message.time), (9, 1234));
         assert_eq!((message.health, message.boot), (6, 5));
         assert!(message.received > 0 && message.received <= message.sent);
@@ -72,21 +59,12 @@ fn only_valid_pings_are_answered() {
     let monitor = monitor();
     let ping = Message::ping(3, 1, 9, 0);
     let stranger = ping.encode(&Key::from_bytes([3; 16])).to_bytes();
-    let its_own = Message {
-        kind: Kind::Pong,
-        ..ping
-    }
-    .encode(&KEYS[0])
-    .to_bytes();
+    let its_own = Message { kind: Kind::Pong, ..ping }.encode(&KEYS[0]).to_bytes();
     let truncated = &ping.encode(&KEYS[0]).to_bytes()[..63];
     for bytes in [&stranger[..], &its_own, truncated, b"", &[0; 65]] {
         monitor.send_to(bytes, at).unwrap();
     }
-    assert_eq!(
-        pong(&monitor, at, 2, &KEYS[1]).0.seq,
-        2,
-        "and both keys are good"
-    );
+    assert_eq!(pong(&monitor, at, 2, &KEYS[1]).0.seq, 2, "and both keys are good");
     assert_eq!(reflector.shared.counts(), [1, 1, 4, 0]);
     reflector.stop().unwrap();
 }
@@ -130,10 +108,7 @@ fn reflector_stops_at_once() {
     let (reflector, _) = start("[::1]:0");
     let before = clock::monotonic();
     reflector.stop().unwrap();
-    assert!(
-        clock::monotonic() - before < 900_000_000,
-        "within a turn of its loop"
-    );
+    assert!(clock::monotonic() - before < 900_000_000, "within a turn of its loop");
 }
 
 #[test]
@@ -146,10 +121,7 @@ fn padded_ping_gets_a_pong_of_its_signed_length_only() {
         (3, 1_000, 1_000, Key::default()),
         (4, 8_000, 8_000, KEYS[1]),
     ] {
-        let ping = Message {
-            session: signed,
-            ..Message::ping(3, seq, 9, 1234)
-        };
+        let ping = Message { session: signed, ..Message::ping(3, seq, 9, 1234) };
         let mut bytes = ping.encode(&key).to_bytes().to_vec();
         bytes.resize(length, 0);
         monitor.send_to(&bytes, at).unwrap();

@@ -68,12 +68,7 @@ pub(super) struct WitnessMessage {
 
 impl Witness {
     pub(super) fn new(pinger: PeerPinger) -> Self {
-        Self {
-            pinger,
-            first: 0,
-            requests: VecDeque::new(),
-            next_end: None,
-        }
+        Self { pinger, first: 0, requests: VecDeque::new(), next_end: None }
     }
 
     /// When [`Witness::end_next`] has something to do.
@@ -132,17 +127,9 @@ impl Witness {
         }
         let number = self.first.wrapping_add(self.requests.len() as u32);
         let ping = self.pinger.ping(number, 1, datagram.received);
-        self.next_end = Some(
-            self.next_end
-                .map_or(accepted.end, |end| end.min(accepted.end)),
-        );
+        self.next_end = Some(self.next_end.map_or(accepted.end, |end| end.min(accepted.end)));
         self.requests.push_back(accepted);
-        Ok(Some(WitnessMessage {
-            to: pinged,
-            from: None,
-            packet: ping.encode(&key),
-            result: None,
-        }))
+        Ok(Some(WitnessMessage { to: pinged, from: None, packet: ping.encode(&key), result: None }))
     }
 
     /// Returns the report on the next ping that was not answered until `now`.

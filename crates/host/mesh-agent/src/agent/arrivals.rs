@@ -35,22 +35,16 @@ impl Arrivals {
                 sender.window = sender.window.unbounded_shl(ping.seq - sender.last) | 1;
                 (sender.last, sender.zone, sender.heard) = (ping.seq, zone, heard);
             }
-            None if !is_full => self.0.push(Sender {
-                id,
-                zone,
-                first: ping.seq,
-                last: ping.seq,
-                window: 1,
-                heard,
-            }),
+            None if !is_full => {
+                self.0.push(Sender { id, zone, first: ping.seq, last: ping.seq, window: 1, heard })
+            }
             _ => {}
         }
     }
 
     /// Returns the senders that are still heard. A round takes `interval` ns.
     pub fn report(&mut self, now: Moment, interval: u64) -> Vec<Arrival> {
-        self.0
-            .retain(|sender| now.since(sender.heard) <= STALE * interval);
+        self.0.retain(|sender| now.since(sender.heard) <= STALE * interval);
         let arrivals = self.0.iter().filter_map(|sender| {
             // The last ping has arrived by definition, so counting it would bias the loss.
             let sent = (sender.last - sender.first).min(PERIOD);

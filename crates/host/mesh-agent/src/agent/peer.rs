@@ -86,12 +86,7 @@ impl Peer {
         };
         self.seq = ping.seq;
         self.silent_since.get_or_insert(sent);
-        self.in_flight.push_back(Flight {
-            seq: ping.seq,
-            sent,
-            port: ping.port,
-            delay: None,
-        });
+        self.in_flight.push_back(Flight { seq: ping.seq, sent, port: ping.port, delay: None });
     }
 
     /// Records a pong. The peer has held the ping for `held` ns, which is not the network's delay.
@@ -122,11 +117,7 @@ impl Peer {
         }
         // Before its timeout a ping is judged only if it was answered. If such pings displaced
         // older ones, reports would show too little loss.
-        while self
-            .recent
-            .get(PERIOD as usize)
-            .is_some_and(|next| next.is_past_timeout(now))
-        {
+        while self.recent.get(PERIOD as usize).is_some_and(|next| next.is_past_timeout(now)) {
             self.recent.pop_front();
         }
     }

@@ -24,14 +24,7 @@ fn samples() -> [Body; 3] {
         Body::Report(Report {
             flags: Report::RENEW,
             peers: vec![peer; wire::MOST_ENTRIES],
-            arrivals: vec![
-                Arrival {
-                    zone: 4,
-                    sent: 10,
-                    lost: 1
-                };
-                wire::MOST_ENTRIES
-            ],
+            arrivals: vec![Arrival { zone: 4, sent: 10, lost: 1 }; wire::MOST_ENTRIES],
         }),
         Body::Assignment(Assignment {
             interval: 1_000,
@@ -41,14 +34,7 @@ fn samples() -> [Body; 3] {
     ]
 }
 
-const HEADER: Header = Header {
-    monitor: 1,
-    host: 2,
-    issued: 3,
-    turn: 4,
-    cookie: 5,
-    time: 6,
-};
+const HEADER: Header = Header { monitor: 1, host: 2, issued: 3, turn: 4, cookie: 5, time: 6 };
 
 #[test]
 fn messages_survive_and_every_byte_is_signed() {
@@ -56,10 +42,7 @@ fn messages_survive_and_every_byte_is_signed() {
         let bytes = wire::encode(&HEADER, &body, &KEYS[0]);
         assert!(bytes.len() <= wire::LONGEST);
         assert_eq!(wire::decode(&bytes, &KEYS), Ok((HEADER, body, KEYS[0])));
-        assert_eq!(
-            wire::decode(&bytes, &Default::default()),
-            Err(WireError::Forged)
-        );
+        assert_eq!(wire::decode(&bytes, &Default::default()), Err(WireError::Forged));
         for at in 0..bytes.len() {
             let mut changed = bytes.clone();
             changed[at] ^= 1;
@@ -74,21 +57,11 @@ fn messages_survive_and_every_byte_is_signed() {
 #[test]
 fn impossible_counts_are_malformed() {
     for (sent, lost, is_valid) in [(1, 1, true), (0, 0, false), (3, 4, false), (11, 0, false)] {
-        let report = Report {
-            arrivals: vec![Arrival {
-                zone: 4,
-                sent,
-                lost,
-            }],
-            ..Report::default()
-        };
+        let report =
+            Report { arrivals: vec![Arrival { zone: 4, sent, lost }], ..Report::default() };
         let bytes = wire::encode(&HEADER, &Body::Report(report), &KEYS[0]);
         let error = wire::decode(&bytes, &KEYS).err();
-        assert_eq!(
-            error,
-            (!is_valid).then_some(WireError::Malformed),
-            "{lost} of {sent}"
-        );
+        assert_eq!(error, (!is_valid).then_some(WireError::Malformed), "{lost} of {sent}");
     }
 }
 
@@ -104,10 +77,7 @@ fn hosts_of_a_report_are_found_without_decoding_it() {
 fn header_is_as_documented() {
     let bytes = wire::encode(&HEADER, &Body::Invitation, &KEYS[0]);
     let words = [0x4842_5431, 0x0800_0000, 1, 2, 3, 4, 0, 5, 0, 6_u32];
-    assert_eq!(
-        (&bytes[..40], bytes.len()),
-        (&words.map(u32::to_be_bytes).concat()[..], 48)
-    );
+    assert_eq!((&bytes[..40], bytes.len()), (&words.map(u32::to_be_bytes).concat()[..], 48));
 }
 
 proptest! {

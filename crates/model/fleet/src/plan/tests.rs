@@ -12,10 +12,7 @@ use crate::{Class, ExpectedService, Group, LabelSets, Target};
 /// Live targets and groups at the most; there is room for little more.
 const TARGETS: u64 = 40;
 const GROUPS: u64 = 8;
-const CAPACITY: Capacity = Capacity {
-    targets: 50,
-    services: 100,
-};
+const CAPACITY: Capacity = Capacity { targets: 50, services: 100 };
 
 /// Numbers that follow each other as if drawn (splitmix64).
 struct Draw(u64);
@@ -54,11 +51,7 @@ fn fleet(wanted: &DesiredGroups) -> Fleet {
     for (name, (interval, hosts)) in wanted {
         let number = fleet.classes.len() as u16;
         fleet.groups.push(Group::named(name.as_str()));
-        let policy = SessionPolicy {
-            timeout: 0,
-            interval: 0,
-            critical_after: 2,
-        };
+        let policy = SessionPolicy { timeout: 0, interval: 0, critical_after: 2 };
         let name = "web".into();
         fleet.classes.push(Class {
             group: number.into(),
@@ -86,10 +79,7 @@ fn targets(fleet: &Fleet) -> HashMap<(String, String), u32> {
         let [(_, label)] = fleet.labels_of(target) else {
             panic!("{target:?} has lost its label");
         };
-        assert_eq!(
-            **label,
-            fleet.class_of(target).interval.as_secs().to_string()
-        );
+        assert_eq!(**label, fleet.class_of(target).interval.as_secs().to_string());
         let group = fleet.group_of(target);
         assert!(!group.gone);
         ((group.name.to_string(), target.label().to_string()), number)
@@ -120,17 +110,10 @@ fn changing_fleet_does_not_use_up_numbers() {
             let old = targets(&current);
             let numbers: HashSet<u32> = old.values().copied().collect();
             for (who, number) in targets(&new) {
-                assert!(
-                    !numbers.contains(&number) || old.get(&who) == Some(&number),
-                    "{who:?}"
-                );
+                assert!(!numbers.contains(&number) || old.get(&who) == Some(&number), "{who:?}");
             }
             for (old, new) in current.groups.iter().zip(&new.groups) {
-                assert!(
-                    old.name == new.name || old.gone,
-                    "{} made no room",
-                    old.name
-                );
+                assert!(old.name == new.name || old.gone, "{} made no room", old.name);
             }
             current = new;
         }
@@ -143,10 +126,7 @@ fn changing_fleet_does_not_use_up_numbers() {
                 let number = after[&who];
                 let target = current.targets[number as usize].as_ref().unwrap();
                 assert_eq!(current.class_of(target).interval.as_secs(), *interval);
-                assert!(
-                    before.get(&who).is_none_or(|&known| known == number),
-                    "{who:?} moved"
-                );
+                assert!(before.get(&who).is_none_or(|&known| known == number), "{who:?} moved");
             }
         }
         let (groups, classes) = (current.groups.len(), current.classes.len());

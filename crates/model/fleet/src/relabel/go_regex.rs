@@ -70,10 +70,7 @@ fn is_repetition(rest: &str) -> bool {
     let after = rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == ',');
     let counts = &rest[..rest.len() - after.len()];
     let (least, most) = counts.split_once(',').unwrap_or((counts, ""));
-    let is_count = |text: &str| {
-        text.parse::<u64>()
-            .is_ok_and(|count| count.to_string() == text)
-    };
+    let is_count = |text: &str| text.parse::<u64>().is_ok_and(|count| count.to_string() == text);
     after.starts_with('}') && is_count(least) && (most.is_empty() || is_count(most))
 }
 
@@ -85,9 +82,7 @@ fn next(rest: &mut &str) -> Option<char> {
 
 /// Skips `start` if it comes next, and returns whether it did.
 fn skip(rest: &mut &str, start: &str) -> bool {
-    rest.strip_prefix(start)
-        .map(|after| *rest = after)
-        .is_some()
+    rest.strip_prefix(start).map(|after| *rest = after).is_some()
 }
 
 /// Returns what comes before `end`, and skips both. Without `end` that is all the rest.

@@ -2,10 +2,7 @@ use super::*;
 
 /// Returns a fleet of one pinged group with these services, of the hosts with these names and last bytes of their addresses.
 fn fleet(services: &[&str], hosts: &[(&str, u8)]) -> Fleet {
-    let expected = |name: &&str| ExpectedService {
-        name: (*name).into(),
-        policy: AS_ASKED,
-    };
+    let expected = |name: &&str| ExpectedService { name: (*name).into(), policy: AS_ASKED };
     let target = |&(name, last): &(&str, u8)| Target {
         name: Name::Given(name.into()),
         address: Some(([192, 0, 2, last], 4862).into()),
@@ -30,10 +27,7 @@ fn entry(number: u32, host: &str, name: &str) -> (ServiceIndex, String, String) 
 }
 
 fn heard(host: &str, service: &str, last: u8) -> Adopted {
-    Adopted {
-        identity: [identity(host), identity(service)],
-        source: [192, 0, 2, last].into(),
-    }
+    Adopted { identity: [identity(host), identity(service)], source: [192, 0, 2, last].into() }
 }
 
 #[test]
@@ -42,27 +36,14 @@ fn targets_have_the_services_of_their_class_and_keep_their_numbers() {
     first.place_services(&Fleet::default(), &[]);
     assert_eq!(
         list(&first),
-        [
-            entry(0, "a", "db"),
-            entry(1, "a", "web"),
-            entry(2, "b", "db"),
-            entry(3, "b", "web")
-        ]
+        [entry(0, "a", "db"), entry(1, "a", "web"), entry(2, "b", "db"), entry(3, "b", "web")]
     );
-    assert_eq!(
-        first.services[3].as_ref().unwrap().identity,
-        [identity("b"), identity("web")]
-    );
+    assert_eq!(first.services[3].as_ref().unwrap().identity, [identity("b"), identity("web")]);
     let mut second = fleet(&["web", "mail"], &[("a", 1), ("b", 2)]);
     second.place_services(&first, &[]);
     assert_eq!(
         list(&second),
-        [
-            entry(1, "a", "web"),
-            entry(3, "b", "web"),
-            entry(4, "a", "mail"),
-            entry(5, "b", "mail")
-        ],
+        [entry(1, "a", "web"), entry(3, "b", "web"), entry(4, "a", "mail"), entry(5, "b", "mail")],
         "numbers that became free rest"
     );
 }
@@ -115,9 +96,7 @@ fn adopted_hosts_join_a_configured_group_of_that_name() {
     configured.groups[0].labels = [("dc".into(), "ams".into())].into();
     let fleet = configured.succeed(&Fleet::default(), &[heard("else", "cron", 77)]);
     assert_eq!((fleet.groups.len(), fleet.groups[0].labels.len()), (1, 1));
-    let pinged = fleet
-        .iter()
-        .map(|(_, target)| fleet.class_of(target).pinged);
+    let pinged = fleet.iter().map(|(_, target)| fleet.class_of(target).pinged);
     assert_eq!(pinged.collect::<Vec<_>>(), [true, false]);
 }
 
@@ -134,10 +113,7 @@ fn beats_from_target_adopts_no_service_from_another_address() {
 fn namesakes(services: &[&str], addresses: [u8; 2]) -> Fleet {
     let mut fleet = fleet(services, &addresses.map(|last| ("sql", last)));
     fleet.groups = ["prod", "staging"].map(Group::named).into();
-    fleet.classes.push(Class {
-        group: 1,
-        ..fleet.classes[0].clone()
-    });
+    fleet.classes.push(Class { group: 1, ..fleet.classes[0].clone() });
     for (class, target) in (0..).zip(fleet.targets.iter_mut().flatten()) {
         (target.class, target.origin) = (ClassIndex(class), Origin::Listed);
     }
@@ -146,26 +122,16 @@ fn namesakes(services: &[&str], addresses: [u8; 2]) -> Fleet {
 
 fn groups_with_services(fleet: Fleet, adopted: &[Adopted]) -> Vec<String> {
     let fleet = fleet.succeed(&Fleet::default(), adopted);
-    let hosts = fleet
-        .services()
-        .map(|(_, service)| fleet.host_of(service).unwrap());
-    hosts
-        .map(|host| fleet.group_of(host).name.to_string())
-        .collect()
+    let hosts = fleet.services().map(|(_, service)| fleet.host_of(service).unwrap());
+    hosts.map(|host| fleet.group_of(host).name.to_string()).collect()
 }
 
 #[test]
 fn namesakes_keep_their_services_unless_they_share_an_address() {
-    assert_eq!(
-        groups_with_services(namesakes(&["db"], [1, 1]), &[]),
-        ["prod"]
-    );
+    assert_eq!(groups_with_services(namesakes(&["db"], [1, 1]), &[]), ["prod"]);
     let mut fleet = namesakes(&["db"], [1, 2]);
     fleet.targets[0].as_mut().unwrap().name = Name::Dns("sql".into());
-    assert_eq!(
-        groups_with_services(fleet.clone(), &[]),
-        ["prod", "staging"]
-    );
+    assert_eq!(groups_with_services(fleet.clone(), &[]), ["prod", "staging"]);
     let both = [1, 2].map(|last| IpAddr::from([192, 0, 2, last]));
     let fleet = fleet.with_address_sets(Arc::new([("sql".into(), both.into())].into()));
     assert_eq!(groups_with_services(fleet, &[]), ["prod"]);
@@ -173,15 +139,8 @@ fn namesakes_keep_their_services_unless_they_share_an_address() {
 
 #[test]
 fn adopted_service_joins_the_namesake_at_its_source() {
-    let adopted = [
-        heard("sql", "a", 2),
-        heard("sql", "b", 1),
-        heard("sql", "c", 9),
-    ];
-    assert_eq!(
-        groups_with_services(namesakes(&[], [1, 2]), &adopted),
-        ["staging", "prod", "prod"]
-    );
+    let adopted = [heard("sql", "a", 2), heard("sql", "b", 1), heard("sql", "c", 9)];
+    assert_eq!(groups_with_services(namesakes(&[], [1, 2]), &adopted), ["staging", "prod", "prod"]);
 }
 
 #[test]
@@ -190,17 +149,10 @@ fn only_the_dns_names_of_namesakes_can_move_them() {
     fleet.targets[0].as_mut().unwrap().name = Name::Dns("sql".into());
     let fleet = fleet.succeed(&Fleet::default(), &[]);
     let both = [1, 3].map(|last| IpAddr::from([192, 0, 2, last]));
-    for (probed, with_both, expected) in [
-        (both[0], "web", false),
-        (both[0], "sql", true),
-        (both[1], "web", true),
-    ] {
+    for (probed, with_both, expected) in
+        [(both[0], "web", false), (both[0], "sql", true), (both[1], "web", true)]
+    {
         let sets = [(with_both.into(), both.into())].into();
-        assert_eq!(
-            fleet
-                .shared_names()
-                .have_moved(|_| Some(probed.into()), &sets),
-            expected
-        );
+        assert_eq!(fleet.shared_names().have_moved(|_| Some(probed.into()), &sets), expected);
     }
 }

@@ -42,11 +42,7 @@ impl Release {
     /// Returns the kind that the release is shown. `job` stands in for newer kinds, because every
     /// release prints a job's summary unchanged and counts its severity in `heartprobe status`.
     pub const fn stand_in(self, kind: IncidentKind) -> IncidentKind {
-        if self.knows(kind) {
-            kind
-        } else {
-            IncidentKind::Job
-        }
+        if self.knows(kind) { kind } else { IncidentKind::Job }
     }
 }
 

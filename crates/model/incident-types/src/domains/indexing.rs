@@ -76,14 +76,8 @@ impl Domains {
         self.find(&scope).unwrap_or_else(|| {
             let number = Domain(self.all.len() as u32);
             let rehash = |&known: &Domain| scope_hash(&self.all[known].scope);
-            self.numbers
-                .insert_unique(scope_hash(&scope), number, rehash);
-            self.all.push(DomainInfo {
-                scope,
-                size: 0,
-                parent: None,
-                overlaps: OnceLock::new(),
-            });
+            self.numbers.insert_unique(scope_hash(&scope), number, rehash);
+            self.all.push(DomainInfo { scope, size: 0, parent: None, overlaps: OnceLock::new() });
             number
         })
     }
@@ -123,9 +117,7 @@ impl Domains {
     fn index_new_labels(&mut self, fleet: &Fleet, changed: &mut Vec<TargetIndex>) {
         let targets = changed.iter().filter_map(|&host| fleet.target(host));
         let labels = targets.flat_map(|target| fleet.labels_of(target));
-        let new: Vec<_> = labels
-            .filter(|label| !self.of_label.contains_key(label))
-            .collect();
+        let new: Vec<_> = labels.filter(|label| !self.of_label.contains_key(label)).collect();
         let mut hosts: HashMap<_, _> = new.iter().map(|&label| (label, Vec::new())).collect();
         for (host, target) in fleet.iter().take_while(|_| !new.is_empty()) {
             for label in fleet.labels_of(target) {
@@ -153,11 +145,8 @@ impl Domains {
         }
         for (number, class) in fleet.classes.iter().enumerate().skip(self.of_class.len()) {
             let group = &fleet.groups[class.group as usize];
-            let mut domains: Vec<_> = group
-                .labels
-                .iter()
-                .map(|label| self.of_label[label])
-                .collect();
+            let mut domains: Vec<_> =
+                group.labels.iter().map(|label| self.of_label[label]).collect();
             domains.push(self.number(IncidentScope::label("group", &group.name)));
             domains.push(self.number(IncidentScope::Fleet));
             let mut below = vec![ClassIndex(number as u16)];
@@ -246,9 +235,8 @@ impl Domains {
             let DomainInfo { scope, size, .. } = &self.all[domain];
             match (scope, size) {
                 (IncidentScope::Network(_) | IncidentScope::Gateway(_), 0) => {
-                    let entry = self
-                        .numbers
-                        .find_entry(scope_hash(scope), |&number| number == domain);
+                    let entry =
+                        self.numbers.find_entry(scope_hash(scope), |&number| number == domain);
                     if let Ok(entry) = entry {
                         entry.remove();
                     }
@@ -291,10 +279,7 @@ mod tests {
             let new = Domains::new(&fleet, gateway);
             let patched = known.patched(&fleet, &gateway);
             if let Some(patched) = &patched {
-                assert_eq!(
-                    (patched.hosts, describe(patched)),
-                    (new.hosts, describe(&new))
-                );
+                assert_eq!((patched.hosts, describe(patched)), (new.hosts, describe(&new)));
                 patches += 1;
             }
             known = patched.unwrap_or(new);

@@ -3,10 +3,7 @@ use crate::{Milestone, Severity};
 
 /// Returns the sentence of an outage in a site, after it had each of these sizes.
 fn sentence(cause: &str, tally: &str, sizes: &[u32]) -> String {
-    let locale = Locale {
-        zone: TimeZone::UTC,
-        url: String::new(),
-    };
+    let locale = Locale { zone: TimeZone::UTC, url: String::new() };
     let scope = IncidentScope::label("site", "fra");
     let mut incident = Incident::new(locale.complete(Headline {
         total: 337,
@@ -28,14 +25,8 @@ fn sentence(cause: &str, tally: &str, sizes: &[u32]) -> String {
     let mut stored = incident.times.clone();
     stored.retain(|time| incident.summary.contains(&time.text));
     let known = [Some(0), incident.written_end()];
-    assert_eq!(
-        stored,
-        crate::compat::times(IncidentKind::Down, &incident.summary, known)
-    );
-    incident
-        .summary
-        .replace(" UTC", "")
-        .replace("site=fra: ", "")
+    assert_eq!(stored, crate::compat::times(IncidentKind::Down, &incident.summary, known));
+    incident.summary.replace(" UTC", "").replace("site=fra: ", "")
 }
 
 #[test]
@@ -78,25 +69,14 @@ fn relapse_is_not_called_a_partial_recovery() {
 
 #[test]
 fn subject_names_the_host_and_the_service() {
-    let scopes = [
-        "target=web/web-5",
-        "service=web/web-5/app",
-        "target=web/a/b",
-        "service=app",
-        "rack=r7",
-    ];
+    let scopes =
+        ["target=web/web-5", "service=web/web-5/app", "target=web/a/b", "service=app", "rack=r7"];
     assert_eq!(
         scopes.map(|scope| subject(scope, false)),
         ["web-5", "app on web-5", "a/b", "service=app", "rack=r7"]
     );
     assert_eq!(
         scopes.map(|scope| subject(scope, true)),
-        [
-            "web/web-5",
-            "app on web/web-5",
-            "web/a/b",
-            "service=app",
-            "rack=r7"
-        ]
+        ["web/web-5", "app on web/web-5", "web/a/b", "service=app", "rack=r7"]
     );
 }

@@ -17,12 +17,7 @@ const PLAUSIBLE: f64 = 5.0;
 const CLEAN: f64 = 0.01;
 
 fn lost_by_age(histories: &[u64]) -> Vec<u32> {
-    let at_age = |age| {
-        histories
-            .iter()
-            .map(|pings| (pings >> age & 1) as u32)
-            .sum()
-    };
+    let at_age = |age| histories.iter().map(|pings| (pings >> age & 1) as u32).sum();
     (0..WINDOW).map(at_age).collect()
 }
 
@@ -45,18 +40,14 @@ pub fn age_of(edge: Edge, histories: &[u64], interval: Duration) -> Option<Durat
         let of = |part| contrast(part, &lost, histories.len());
         match edge {
             Edge::Start => (0..age).map(|end| of(&lost[end..age])).fold(0.0, f64::max),
-            Edge::End => (age..=lost.len())
-                .map(|start| of(&lost[age..start]))
-                .fold(0.0, f64::max),
+            Edge::End => (age..=lost.len()).map(|start| of(&lost[age..start])).fold(0.0, f64::max),
         }
     };
     let gains: Vec<_> = (0..=lost.len()).map(gain).collect();
     let best = gains.iter().copied().fold(0.0, f64::max);
     let is_plausible = |&gain: &f64| gain > best - PLAUSIBLE;
-    let (latest, earliest) = (
-        gains.iter().position(is_plausible)?,
-        gains.iter().rposition(is_plausible)?,
-    );
+    let (latest, earliest) =
+        (gains.iter().position(is_plausible)?, gains.iter().rposition(is_plausible)?);
     let likeliest = gains.iter().position(|&gain| gain >= best)?;
     let error = interval * ((likeliest - latest).max(earliest - likeliest) as u32 + 1);
     let is_clear = best > 2.0 * PLAUSIBLE && latest > 0 && earliest < lost.len();
@@ -73,9 +64,7 @@ fn likeliest(
     needed: f64,
     gain: impl Fn(usize) -> f64,
 ) -> Option<usize> {
-    let gains = ages
-        .map(|age| (gain(age), age))
-        .filter(|candidate| candidate.0 > needed);
+    let gains = ages.map(|age| (gain(age), age)).filter(|candidate| candidate.0 > needed);
     Some(gains.max_by(|one, other| one.0.total_cmp(&other.0))?.1)
 }
 
@@ -103,11 +92,7 @@ fn rate_since_rise(lost: &[u32], hosts: usize) -> Option<f64> {
 /// a short interruption.
 pub fn episode_rate(histories: &[u64]) -> Option<f64> {
     const BACKGROUND: f64 = 0.005;
-    let ages = if histories.len() >= MANY_HOSTS {
-        RECENT
-    } else {
-        WINDOW
-    };
+    let ages = if histories.len() >= MANY_HOSTS { RECENT } else { WINDOW };
     let mut all = lost_by_age(histories);
     if let Some(rate) = gaps::rate(&all, histories.len() as u32) {
         return Some(rate);
@@ -138,9 +123,8 @@ pub fn episode_rate(histories: &[u64]) -> Option<f64> {
     // Among stretches of one length, the gain rises with the loss.
     let worst = |length| lost.windows(length).max_by_key(|ages| counts(ages).0);
     let stretches = (BLIP + 1..=lost.len()).filter_map(worst);
-    let (_, episode) = stretches
-        .map(|ages| (gain(&ages), ages))
-        .max_by(|one, other| one.0.total_cmp(&other.0))?;
+    let (_, episode) =
+        stretches.map(|ages| (gain(&ages), ages)).max_by(|one, other| one.0.total_cmp(&other.0))?;
     // The worst stretch of steady loss is only bad luck, and must not make an incident critical.
     let has_eased = contrast(&all[lost.len()..], &all, histories.len()) > PENALTY;
     if hosts >= MIN_HOSTS && !has_eased && contrast(episode, &all, histories.len()) < PENALTY {

@@ -7,9 +7,7 @@ use crate::search::likelihood;
 /// lost pings of so many `hosts` by age.
 pub fn rate(lost: &[u32], hosts: u32) -> Option<f64> {
     let peak = *lost.iter().max()?;
-    let heavy: Vec<_> = (0..lost.len())
-        .filter(|&age| 2 * lost[age] > peak)
-        .collect();
+    let heavy: Vec<_> = (0..lost.len()).filter(|&age| 2 * lost[age] > peak).collect();
     let gaps = heavy.chunk_by(|newer, older| older - newer <= BLIP);
     if gaps.clone().any(|gap| gap[gap.len() - 1] - gap[0] >= BLIP) {
         return None;
@@ -23,19 +21,13 @@ pub fn rate(lost: &[u32], hosts: u32) -> Option<f64> {
     let counts = |ages: &[u32]| (ages.iter().sum::<u32>(), hosts * ages.len() as u32);
     let (all, pings) = counts(&lost[newest..oldest]);
     let since_first = counts(&lost[..oldest]);
-    let by_age: f64 = lost[..oldest]
-        .iter()
-        .map(|&count| likelihood(count, hosts.max(count)))
-        .sum();
+    let by_age: f64 = lost[..oldest].iter().map(|&count| likelihood(count, hosts.max(count))).sum();
     // Random loss gains a half for each age.
     let is_uneven = by_age - likelihood(since_first.0, since_first.1) > PENALTY + oldest as f64;
     let goes_on = newest <= 2 * (oldest - newest) / (starts.len() - 1);
     // Two gaps may be a failover and its failback, so their distance is no period yet.
     let (pings, goes_on) = if starts.len() == 2 {
-        (
-            pings.max(hosts * RECENT),
-            goes_on || newest <= RECENT as usize + BLIP,
-        )
+        (pings.max(hosts * RECENT), goes_on || newest <= RECENT as usize + BLIP)
     } else {
         (pings, goes_on)
     };
@@ -54,9 +46,7 @@ mod tests {
     fn stated(now: u64, is_lost: impl Fn(u64, u64) -> bool) -> f64 {
         let history = |host| {
             let seconds = (now - 300..now).filter(|second| second % 5 == host % 5);
-            seconds.fold(0, |pings, second| {
-                pings << 1 | u64::from(is_lost(host, second))
-            })
+            seconds.fold(0, |pings, second| pings << 1 | u64::from(is_lost(host, second)))
         };
         episode_rate(&(0..60).map(history).collect::<Vec<_>>()).unwrap_or(0.0)
     }

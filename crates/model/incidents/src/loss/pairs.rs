@@ -22,12 +22,7 @@ pub fn with_zones(domains: &Domains, topology: &[String]) -> Option<Domains> {
     };
     let mut pairs: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (number, cohort) in domains.cohorts.iter().enumerate() {
-        let zones = || {
-            cohort
-                .domains
-                .iter()
-                .filter_map(|&domain| Some((label(domain)?, domain)))
-        };
+        let zones = || cohort.domains.iter().filter_map(|&domain| Some((label(domain)?, domain)));
         for first in zones() {
             for second in zones().filter(|&second| first < second) {
                 pairs.entry([first, second]).or_default().push(number);
@@ -62,15 +57,9 @@ pub fn narrow(
     healthy: f64,
 ) {
     let lost = |host: &TargetIndex| {
-        pings
-            .get(host)
-            .map_or(0, |misses| (misses & ((1 << RECENT) - 1)).count_ones())
+        pings.get(host).map_or(0, |misses| (misses & ((1 << RECENT) - 1)).count_ones())
     };
-    let losing: Vec<_> = hosts
-        .iter()
-        .copied()
-        .filter(|host| lost(host) > 0)
-        .collect();
+    let losing: Vec<_> = hosts.iter().copied().filter(|host| lost(host) > 0).collect();
     let (all_losing, all) = (losing.len() as u32, hosts.len() as u32);
     let uniform = likelihood(all_losing, all);
     if -uniform < MIN_CONTRAST {
@@ -78,9 +67,7 @@ pub fn narrow(
     }
     let count = |hosts: &[TargetIndex]| domains.tally(domains.runs(hosts).into_iter());
     let sizes: BTreeMap<_, _> = count(hosts).into_iter().collect();
-    let parts = count(&losing)
-        .into_iter()
-        .filter(|part| 2 * part.1 > all_losing);
+    let parts = count(&losing).into_iter().filter(|part| 2 * part.1 > all_losing);
     let contrasts = parts.map(|(domain, inside)| {
         let size = sizes[&domain];
         let outside = likelihood(all_losing.saturating_sub(inside), all.saturating_sub(size));
@@ -88,9 +75,8 @@ pub fn narrow(
     });
     let best = contrasts.max_by(|one, other| one.0.total_cmp(&other.0));
     if let Some((_, domain)) = best.filter(|best| best.0 > MIN_CONTRAST) {
-        let (part, rest): (Vec<TargetIndex>, Vec<TargetIndex>) = hosts
-            .iter()
-            .partition(|&&host| domains.of(host).contains(&domain));
+        let (part, rest): (Vec<TargetIndex>, Vec<TargetIndex>) =
+            hosts.iter().partition(|&&host| domains.of(host).contains(&domain));
         let lost_outside: u32 = rest.iter().map(lost).sum();
         if f64::from(lost_outside) <= healthy * f64::from(RECENT) * rest.len() as f64 {
             *hosts = part;

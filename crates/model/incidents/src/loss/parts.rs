@@ -79,14 +79,9 @@ pub fn lossiest(
     for same in hosts.chunk_by(|&one, &next| domains.cohort(one) == domains.cohort(next)) {
         let mut sum = Sum::default();
         for host in same {
-            let lost = pings
-                .get(host)
-                .map_or(0, |misses| (misses & ((1 << RECENT) - 1)).count_ones());
-            sum.add(Sum {
-                hosts: 1,
-                lost,
-                squares: f64::from(lost * lost),
-            });
+            let lost =
+                pings.get(host).map_or(0, |misses| (misses & ((1 << RECENT) - 1)).count_ones());
+            sum.add(Sum { hosts: 1, lost, squares: f64::from(lost * lost) });
         }
         whole.add(sum);
         for &domain in domains.of(same[0]) {
@@ -112,10 +107,8 @@ pub fn lossiest(
     let mut parts = BTreeMap::<_, Vec<_>>::new();
     if let Some((_, lossy)) = best {
         for &host in hosts {
-            if let Some(&part) = domains
-                .of(host)
-                .iter()
-                .find(|domain| lossy.binary_search(domain).is_ok())
+            if let Some(&part) =
+                domains.of(host).iter().find(|domain| lossy.binary_search(domain).is_ok())
             {
                 parts.entry(part).or_default().push(host);
             }

@@ -115,11 +115,7 @@ impl Tally {
         let is_moderate = f64::from(worst) < MODERATE_LOSS * f64::from(losing) * BLIP as f64;
         // A few hosts that always lose pings must not keep a repaired scope lossy.
         let needed = MIN_SHARING_HOSTS
-            / if rate > self.full_threshold && (is_moderate || self.is_known) {
-                2.0
-            } else {
-                1.0
-            };
+            / if rate > self.full_threshold && (is_moderate || self.is_known) { 2.0 } else { 1.0 };
         losing >= MIN_HOSTS && f64::from(losing) >= 0.75 * expected
             || sharing * leeway >= needed.max(hosts / 10.0)
     }
@@ -214,20 +210,14 @@ impl Tally {
             domain,
             rate,
             at_least: 0.0,
-            gain: gain(
-                rate,
-                self.hosts.saturating_mul(trend.pings()),
-                threshold / 2.0,
-            ),
+            gain: gain(rate, self.hosts.saturating_mul(trend.pings()), threshold / 2.0),
         })
     }
 }
 
 fn ping_rate(domains: &Domains, host: TargetIndex) -> f64 {
     let fleet = domains.fleet();
-    fleet
-        .target(host)
-        .map_or(0.0, |target| fleet.class_of(target).ping_rate())
+    fleet.target(host).map_or(0.0, |target| fleet.class_of(target).ping_rate())
 }
 
 /// The tallies of the domains in which enough hosts have lost pings.
@@ -247,10 +237,7 @@ impl Tallies {
             }
         }
         let (mut all, mut positions) = (Vec::new(), vec![usize::MAX; hosts.len()]);
-        for domain in domains
-            .numbers()
-            .filter(|&domain| hosts[domain] >= MIN_HOSTS)
-        {
+        for domain in domains.numbers().filter(|&domain| hosts[domain] >= MIN_HOSTS) {
             positions[domain] = all.len();
             all.push((domain, Tally::new(domains.all[domain].size, threshold)));
         }

@@ -91,10 +91,7 @@ impl Trends {
     /// Forgets the heavy loss of a scope that has recovered, which would later pass for steady
     /// loss. Light loss is kept, because it may only have had a lucky streak.
     pub fn note_recovery(&mut self, scope: &IncidentScope) {
-        if self
-            .get(scope)
-            .is_some_and(|trend| trend.rate() > 4.0 * self.noticeable)
-        {
+        if self.get(scope).is_some_and(|trend| trend.rate() > 4.0 * self.noticeable) {
             self.by_scope.remove(scope);
         }
     }

@@ -66,22 +66,15 @@ impl Journal {
         for target in changed.iter().filter_map(|&host| old.target(host)) {
             write(old.key_of(target), Marks::default(), FORGOTTEN)?;
         }
-        for entry in state
-            .unlisted
-            .0
-            .iter()
-            .filter(|entry| entry.has_answered && entry.left >= self.second)
+        for entry in
+            state.unlisted.0.iter().filter(|entry| entry.has_answered && entry.left >= self.second)
         {
             write(entry.key, entry.marks, entry.left)?;
         }
         for target in changed.iter().filter_map(|&host| new.target(host)) {
             write(new.key_of(target), Marks::of(target), 0)?;
         }
-        Ok(Self {
-            fleet: state.fleet.clone(),
-            second: state.clock.as_secs() as u32,
-            records,
-        })
+        Ok(Self { fleet: state.fleet.clone(), second: state.clock.as_secs() as u32, records })
     }
 }
 
@@ -97,12 +90,7 @@ impl Register {
                 std::array::from_fn(|at| u64::from_le_bytes(words[at]));
             Entry {
                 key,
-                marks: Marks {
-                    exact,
-                    endpoint,
-                    name,
-                    address,
-                },
+                marks: Marks { exact, endpoint, name, address },
                 left: u32::from_le_bytes([a, b, c, d]),
                 is_down: false,
                 has_answered: true,

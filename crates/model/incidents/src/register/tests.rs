@@ -7,11 +7,7 @@ fn fleet(group: &str, targets: &[&str]) -> Arc<Fleet> {
     let target = |text: &&str| {
         let (name, address) = text.split_once('@')?;
         Some(Target {
-            name: if name.is_empty() {
-                Name::Address
-            } else {
-                Name::Given(name.into())
-            },
+            name: if name.is_empty() { Name::Address } else { Name::Given(name.into()) },
             address: address.parse().ok(),
             ..Target::default()
         })
@@ -31,10 +27,8 @@ fn removed(fleet: &Fleet) -> Register {
 }
 
 fn recognise(register: &mut Register, fleet: &Fleet, seconds: u64) -> Vec<Match> {
-    let (mut all, clock) = (
-        fleet.iter().map(|(host, _)| host).collect(),
-        LEFT + Duration::from_secs(seconds),
-    );
+    let (mut all, clock) =
+        (fleet.iter().map(|(host, _)| host).collect(), LEFT + Duration::from_secs(seconds));
     register.expire(clock, |_| false);
     register.recognise(fleet, &mut all, clock)
 }
@@ -72,19 +66,10 @@ fn unnamed_host_is_recognised_in_another_group_for_two_minutes() {
     ];
     for old in forms {
         let count = |group, new, seconds| {
-            recognise(
-                &mut removed(&fleet("web", &[old])),
-                &fleet(group, &[new]),
-                seconds,
-            )
-            .len()
+            recognise(&mut removed(&fleet("web", &[old])), &fleet(group, &[new]), seconds).len()
         };
         for new in forms {
-            assert_eq!(
-                [count("db", new, 120), count("db", new, 121)],
-                [1, 0],
-                "{old} {new}"
-            );
+            assert_eq!([count("db", new, 120), count("db", new, 121)], [1, 0], "{old} {new}");
         }
         assert_eq!(count("web", old, 3_600), 1, "{old}");
     }
@@ -122,15 +107,8 @@ fn journal_writes_each_change_once_and_survives_a_torn_record() {
     assert_eq!(file.len(), size);
 
     file.extend([7; 20]);
-    let found = recognise(
-        &mut Register::parse(&file).unwrap(),
-        &fleet("web", &[a, b, c]),
-        600,
-    );
-    let found: Vec<_> = found
-        .iter()
-        .map(|matched| (matched.host.0, matched.has_rested))
-        .collect();
+    let found = recognise(&mut Register::parse(&file).unwrap(), &fleet("web", &[a, b, c]), 600);
+    let found: Vec<_> = found.iter().map(|matched| (matched.host.0, matched.has_rested)).collect();
     assert_eq!(found, [(0, true), (1, false)]);
     assert!(Register::parse(&file[1..]).is_none());
 }
@@ -140,11 +118,7 @@ fn one_target_for_several_inherits_the_outage() {
     let old = fleet("db", &["@192.0.2.1:9999", "@192.0.2.1:80", "@192.0.2.1:7"]);
     let mut register = removed(&old);
     let entries = Arc::make_mut(&mut register.0);
-    (
-        entries[0].has_answered,
-        entries[0].is_down,
-        entries[2].is_down,
-    ) = (false, true, true);
+    (entries[0].has_answered, entries[0].is_down, entries[2].is_down) = (false, true, true);
     let found = recognise(&mut register, &fleet("db", &["@192.0.2.1:22"]), 0);
     assert_eq!(old.find_key(found[0].former_key), Some(TargetIndex(2)));
 }

@@ -73,8 +73,7 @@ impl VirtualFleet {
     pub fn set_fleet(&mut self, fleet: &Arc<Fleet>) {
         (self.fleet, self.domains) = (fleet.clone(), OnceLock::new());
         self.faults.retain(|&host, _| fleet.target(host).is_some());
-        self.maintenance
-            .retain(|&host, _| fleet.target(host).is_some());
+        self.maintenance.retain(|&host, _| fleet.target(host).is_some());
         for faults in self.future.values_mut() {
             faults.retain(|&(host, _)| fleet.target(host).is_some());
         }
@@ -82,10 +81,7 @@ impl VirtualFleet {
     }
 
     pub fn add(&mut self, outage: &Outage) {
-        let Some(class) = self
-            .fleet
-            .target(outage.host)
-            .map(|target| self.fleet.class_of(target))
+        let Some(class) = self.fleet.target(outage.host).map(|target| self.fleet.class_of(target))
         else {
             return;
         };
@@ -100,46 +96,23 @@ impl VirtualFleet {
             (outage.start, outage.end)
         } else {
             let confirmation = u64::from(class.policy.up_after.saturating_sub(1)) * interval;
-            (
-                next_ping(outage.start) + dead,
-                outage.end.map(|end| next_ping(end) + confirmation),
-            )
+            (next_ping(outage.start) + dead, outage.end.map(|end| next_ping(end) + confirmation))
         };
-        let warning = if outage.kind == IncidentKind::Down {
-            dead - critical
-        } else {
-            0
-        };
+        let warning = if outage.kind == IncidentKind::Down { dead - critical } else { 0 };
         let fault = Fault {
             start: outage.start,
             silent: since.saturating_sub(warning),
-            symptom: Symptom {
-                kind: outage.kind,
-                service: outage.service.clone(),
-                since,
-            },
+            symptom: Symptom { kind: outage.kind, service: outage.service.clone(), since },
             recovered: recovered.unwrap_or(u64::MAX),
         };
-        let times = [fault.silent, since]
-            .into_iter()
-            .filter(|&time| time < fault.recovered);
-        self.events.extend(
-            times
-                .chain(recovered)
-                .map(|time| Reverse((time, outage.host))),
-        );
+        let times = [fault.silent, since].into_iter().filter(|&time| time < fault.recovered);
+        self.events.extend(times.chain(recovered).map(|time| Reverse((time, outage.host))));
         let begins = fault.start.min(fault.silent);
-        self.future
-            .entry(begins)
-            .or_default()
-            .push((outage.host, fault));
+        self.future.entry(begins).or_default().push((outage.host, fault));
     }
 
     pub fn add_maintenance(&mut self, hosts: Arc<[TargetIndex]>, time: Range<u64>) {
-        let window = Window {
-            hosts,
-            end: time.end,
-        };
+        let window = Window { hosts, end: time.end };
         self.windows.entry(time.start).or_default().push(window);
     }
 
@@ -165,8 +138,7 @@ impl VirtualFleet {
                 let last_end = self.maintenance.entry(host).or_default();
                 *last_end = end.max(*last_end);
                 self.changed.push(host);
-                self.events
-                    .extend((end < u64::MAX).then_some(Reverse((end, host))));
+                self.events.extend((end < u64::MAX).then_some(Reverse((end, host))));
             }
         }
         while let Some(&Reverse((due, host))) = self.events.peek()
@@ -211,11 +183,7 @@ impl FleetView for VirtualFleet {
     }
 
     fn unwell(&self) -> Vec<TargetIndex> {
-        self.faults
-            .keys()
-            .chain(self.maintenance.keys())
-            .copied()
-            .collect()
+        self.faults.keys().chain(self.maintenance.keys()).copied().collect()
     }
 
     fn changed(&self) -> Option<Vec<TargetIndex>> {

@@ -27,11 +27,7 @@ fn fail(world: &mut World, most: u32, body: &str) {
 
 fn world_with_a_service() -> World {
     let mut fleet = fleet(1_000, false);
-    let policy = SessionPolicy {
-        timeout: 0,
-        interval: 0,
-        critical_after: 2,
-    };
+    let policy = SessionPolicy { timeout: 0, interval: 0, critical_after: 2 };
     let app = Service::new(TargetIndex(0), "app".into(), [1, 2], policy);
     Arc::make_mut(&mut fleet).services = vec![Some(app)];
     World::new(fleet, 1)

@@ -57,9 +57,7 @@ impl History {
                 }],
                 ..IncidentSettings::default()
             },
-            monitors: (0..[3, 1, 1][seed as usize % 3])
-                .map(|_| tracker(None, &[]))
-                .collect(),
+            monitors: (0..[3, 1, 1][seed as usize % 3]).map(|_| tracker(None, &[])).collect(),
             leader: 0,
             away: None,
             ended: BTreeMap::new(),
@@ -92,10 +90,7 @@ impl History {
     /// In a cluster, the last monitor keeps its storage and its connection.
     fn disturb_monitors(&mut self) {
         let count = self.monitors.len();
-        let (number, event) = (
-            self.random.random_range(0..count),
-            self.random.random_range(0..8),
-        );
+        let (number, event) = (self.random.random_range(0..count), self.random.random_range(0..8));
         println!("{}: event {event} of monitor {number}", self.fleet.now);
         self.checker.note_restart();
         // The last monitor sends this to one that connects.
@@ -126,10 +121,7 @@ impl History {
             if self.monitors.len() > 1 && self.away != Some(number) {
                 let open = monitor.open().into_iter();
                 peers.extend(open.map(|incident| {
-                    self.ended
-                        .get(&incident.headline.id)
-                        .unwrap_or(&incident.headline)
-                        .clone()
+                    self.ended.get(&incident.headline.id).unwrap_or(&incident.headline).clone()
                 }));
             }
         }
@@ -153,12 +145,8 @@ impl History {
                 super::release::assert_words_give_the_facts(&opened.headline);
             }
             for incident in changes.opened.iter().chain(&changes.ended) {
-                let (
-                    Headline {
-                        id, rule, ended, ..
-                    },
-                    page,
-                ) = (&incident.headline, self.page(incident));
+                let (Headline { id, rule, ended, .. }, page) =
+                    (&incident.headline, self.page(incident));
                 println!("{now}: monitor {number}: {id} {rule:?} {ended:?} {page:?}");
                 // As in the shipped rules, one monitor opens an alert, and one ends it.
                 if ended.is_some() {

@@ -40,24 +40,14 @@ pub fn fleet(hosts: u32, has_switches: bool) -> Arc<Fleet> {
         ];
         let labels = labels.map(|(name, value)| (name.into(), value.to_string().into()));
         if has_switches && host % RACK == 1 {
-            let switch = TargetId {
-                group: "all".into(),
-                target: (host - 1).to_string().into(),
-            };
-            fleet.classes.push(Class {
-                parents: [switch].into(),
-                ..Class::default()
-            });
+            let switch = TargetId { group: "all".into(), target: (host - 1).to_string().into() };
+            fleet.classes.push(Class { parents: [switch].into(), ..Class::default() });
         }
         fleet.targets.push(Some(Target {
             name: Name::Given(host.to_string().into()),
             address: Some((Ipv4Addr::from_bits(0x0a00_0000 + host), 4862).into()),
             labels: sets.number(&labels.into()),
-            class: ClassIndex(if host % RACK == 0 {
-                0
-            } else {
-                fleet.classes.len() as u16 - 1
-            }),
+            class: ClassIndex(if host % RACK == 0 { 0 } else { fleet.classes.len() as u16 - 1 }),
             ..Target::default()
         }));
     }
@@ -66,8 +56,6 @@ pub fn fleet(hosts: u32, has_switches: bool) -> Arc<Fleet> {
 }
 
 pub fn has_label(fleet: &Fleet, host: u32, name: &str, value: u32) -> bool {
-    let mut labels = fleet
-        .labels_of(fleet.target(TargetIndex(host)).unwrap())
-        .iter();
+    let mut labels = fleet.labels_of(fleet.target(TargetIndex(host)).unwrap()).iter();
     labels.any(|label| *label.0 == *name && *label.1 == value.to_string())
 }

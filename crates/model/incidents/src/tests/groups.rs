@@ -16,10 +16,7 @@ use crate::{IncidentKind, IncidentSettings};
 
 fn elastic(hosts: u32) -> Arc<Fleet> {
     changed(&with_ldap(0..30), |fleet| {
-        fleet.groups[1].min_up = Some(MinUp {
-            hosts,
-            after: Duration::from_mins(2),
-        });
+        fleet.groups[1].min_up = Some(MinUp { hosts, after: Duration::from_mins(2) });
     })
 }
 
@@ -31,10 +28,7 @@ fn elastic_group_pages_only_below_its_minimum() {
     trial.fail([20], None, 30 * MINUTE, Some(10 * MINUTE));
     assert_eq!(pages(&mut trial), ["32 min_up group=ldap"]);
     assert_eq!((trial.opened.len(), trial.ended.len()), (1, 1));
-    assert_eq!(
-        trial.opened[0].1.headline.cause,
-        "9 of 30 hosts working, but min_up is 10"
-    );
+    assert_eq!(trial.opened[0].1.headline.cause, "9 of 30 hosts working, but min_up is 10");
 }
 
 #[test]
@@ -66,10 +60,7 @@ fn empty_group_pages_unless_it_may_be_empty() {
         (elastic(0), ""),
     ] {
         let mut trial = Trial::new(&fleet);
-        trial
-            .run_until(10 * MINUTE)
-            .replay
-            .set_fleet(&without(&fleet, 0..30));
+        trial.run_until(10 * MINUTE).replay.set_fleet(&without(&fleet, 0..30));
         assert_eq!(pages(&mut trial).concat(), expected);
         assert!(trial.ended.is_empty());
     }
@@ -127,16 +118,10 @@ fn group_is_scaled_to_zero_only_if_its_hosts_left_healthy_and_it_has_no_minimum(
             trial.kill([0], MINUTE);
             trial.run_until(left).replay.set_fleet(&without(fleet, [0]));
         }
-        trial
-            .run_until(emptied)
-            .replay
-            .set_fleet(&without(fleet, 0..30));
+        trial.run_until(emptied).replay.set_fleet(&without(fleet, 0..30));
         let (_, page) = trial.run_until(DAY).opened.last().unwrap();
         assert_eq!(
-            [
-                page.headline.is_scaled_to_zero(),
-                page.summary.contains("min_up: 0")
-            ],
+            [page.headline.is_scaled_to_zero(), page.summary.contains("min_up: 0")],
             [expected; 2],
             "{failing_host_left:?}: {}",
             page.summary
@@ -153,21 +138,14 @@ fn group_that_scaled_to_zero_pages_again_if_it_gets_a_minimum_or_its_hosts_never
         }
     });
     for (next, boot, expected) in [
-        (
-            &without(&elastic(1), 0..30),
-            None,
-            &[(15, true), (60, false)][..],
-        ),
+        (&without(&elastic(1), 0..30), None, &[(15, true), (60, false)][..]),
         (&replaced, Some(DAY), &[(15, true), (65, false)]),
         (&fleet, Some(DAY), &[(15, true), (65, false)]),
         (&replaced, Some(4 * MINUTE), &[(15, true)]),
         (&fleet, Some(4 * MINUTE), &[(15, true)]),
     ] {
         let mut trial = Trial::new(&fleet);
-        trial
-            .run_until(10 * MINUTE)
-            .replay
-            .set_fleet(&without(&fleet, 0..30));
+        trial.run_until(10 * MINUTE).replay.set_fleet(&without(&fleet, 0..30));
         trial.run_until(60 * MINUTE).replay.set_fleet(next);
         if boot.is_some() {
             trial.fail(0..30, None, 60 * MINUTE - 10, boot);
@@ -186,10 +164,7 @@ fn last_host_of_a_pair_pages_at_once() {
     let mut trial = Trial::new(&with_ldap([1, 1_001]));
     trial.kill([1], MINUTE);
     trial.fail([1_001], None, 60 * MINUTE, Some(MINUTE));
-    assert_eq!(
-        pages(&mut trial),
-        ["6 deadline target=ldap/1", "60 last_host target=ldap/1001"]
-    );
+    assert_eq!(pages(&mut trial), ["6 deadline target=ldap/1", "60 last_host target=ldap/1001"]);
 }
 
 #[test]
@@ -201,10 +176,7 @@ fn small_shared_outage_waits_but_half_of_a_rack_does_not() {
         trial.fail(20..25, None, MINUTE, Some(2 * MINUTE));
         trial.kill(40..45, 30 * MINUTE);
         trial.kill(rack(9), 60 * MINUTE);
-        assert_eq!(
-            pages(&mut trial),
-            [&format!("{due} shared_cause rack=2"), "60 half rack=9"]
-        );
+        assert_eq!(pages(&mut trial), [&format!("{due} shared_cause rack=2"), "60 half rack=9"]);
     }
 }
 
@@ -213,10 +185,7 @@ fn stale_inventory_notifies_of_growth_twice_an_hour() {
     let (whole, new) = (with_ldap([]), [100, 700, 1_300]);
     let mut trial = Trial::new(&without(&whole, new));
     for (listed, minute) in [(1, 10), (2, 20), (3, 25)] {
-        trial
-            .run_until(minute * MINUTE)
-            .replay
-            .set_fleet(&without(&whole, new[listed..].to_vec()));
+        trial.run_until(minute * MINUTE).replay.set_fleet(&without(&whole, new[listed..].to_vec()));
         trial.kill([new[listed - 1]], minute * MINUTE);
     }
     let tickets = trial
@@ -238,10 +207,7 @@ fn new_host_at_the_address_of_another_groups_dead_host_gets_its_time_to_boot() {
     for (gap, expected) in [(100, 1), (150, 0)] {
         let mut trial = Trial::new(&before);
         trial.kill([0], MINUTE);
-        trial
-            .run_until(2 * MINUTE)
-            .replay
-            .set_fleet(&without(&before, [0]));
+        trial.run_until(2 * MINUTE).replay.set_fleet(&without(&before, [0]));
         trial.run_until(2 * MINUTE + gap).replay.set_fleet(&after);
         // It is silent from its first ping on.
         trial.fail([0], None, 2 * MINUTE + gap - 10, Some(3 * MINUTE));
@@ -252,22 +218,11 @@ fn new_host_at_the_address_of_another_groups_dead_host_gets_its_time_to_boot() {
 /// Divides a fleet evenly into the groups `g0`, `g1` and so on.
 fn in_groups(hosts: u32, groups: u32, min_up: Option<u32>) -> Arc<Fleet> {
     changed(&fleet(hosts, false), |fleet| {
-        let min_up = min_up.map(|hosts| MinUp {
-            hosts,
-            after: Duration::ZERO,
-        });
+        let min_up = min_up.map(|hosts| MinUp { hosts, after: Duration::ZERO });
         fleet.groups = (0..groups)
-            .map(|number| Group {
-                min_up,
-                ..Group::named(&format!("g{number}"))
-            })
+            .map(|number| Group { min_up, ..Group::named(&format!("g{number}")) })
             .collect();
-        fleet.classes = (0..groups)
-            .map(|group| Class {
-                group,
-                ..Class::default()
-            })
-            .collect();
+        fleet.classes = (0..groups).map(|group| Class { group, ..Class::default() }).collect();
         for (host, target) in (0..).zip(fleet.targets.iter_mut().flatten()) {
             target.class = ClassIndex((host / (hosts / groups)) as u16);
         }
@@ -282,10 +237,7 @@ fn last_hosts_of_an_elastic_group_page_at_once() {
     trial.fail([29], None, 10 * MINUTE, Some(9));
     trial.kill([29], 60 * MINUTE);
     assert_eq!(pages(&mut trial), ["60 last_host target=ldap/29"]);
-    assert_eq!(
-        trial.opened[0].1.headline.tally,
-        "now 30 of 30 down in ldap"
-    );
+    assert_eq!(trial.opened[0].1.headline.tally, "now 30 of 30 down in ldap");
 }
 
 #[test]
@@ -301,20 +253,14 @@ fn page_of_an_elastic_group_ends_once_enough_hosts_are_back() {
 
 #[test]
 fn loss_in_an_elastic_group_counts_if_it_is_shared_or_leaves_too_few() {
-    for (min_up, lossy, expected) in [
-        (10, 30, "group=ldap"),
-        (10, 1, ""),
-        (30, 1, "target=ldap/0"),
-        (0, 30, ""),
-    ] {
+    for (min_up, lossy, expected) in
+        [(10, 30, "group=ldap"), (10, 1, ""), (30, 1, "target=ldap/0"), (0, 30, "")]
+    {
         let mut world = World::new(elastic(min_up), 3);
         world.run(30);
         world.harm(0..lossy, IncidentKind::Loss);
         world.run(60);
-        assert_eq!(
-            [world.paged().concat(), world.open().concat()],
-            [expected; 2]
-        );
+        assert_eq!([world.paged().concat(), world.open().concat()], [expected; 2]);
     }
 }
 
@@ -323,34 +269,23 @@ fn up_to_three_short_groups_page_with_their_own_labels() {
     let mut trial = Trial::new(&in_groups(40, 20, Some(2)));
     trial.kill([0, 2, 4], MINUTE);
     let opened = trial.run_until(DAY).opened.iter();
-    let mut groups: Vec<_> = opened
-        .map(|(_, incident)| &*incident.headline.labels["group"])
-        .collect();
+    let mut groups: Vec<_> =
+        opened.map(|(_, incident)| &*incident.headline.labels["group"]).collect();
     groups.sort_unstable();
     assert_eq!(groups, ["g0", "g1", "g2"]);
 }
 
 #[test]
 fn max_open_limits_the_pages_of_groups() {
-    let settings = IncidentSettings {
-        max_open: 3,
-        ..IncidentSettings::default()
-    };
+    let settings = IncidentSettings { max_open: 3, ..IncidentSettings::default() };
     let mut trial = Trial::with(&in_groups(40, 20, Some(2)), settings);
     for group in 0..8 {
         trial.kill([2 * group], MINUTE + 20 * u64::from(group));
     }
     let open = trial.run_until(DAY).replay.open();
-    let scopes: Vec<_> = open
-        .iter()
-        .map(|incident| incident.headline.scope_text())
-        .collect();
+    let scopes: Vec<_> = open.iter().map(|incident| incident.headline.scope_text()).collect();
     assert_eq!(scopes, ["group=g0", "group=g1", "group=g2", "group=*"]);
-    assert!(
-        open[3].summary.contains("in g3, g4, g5, g6 and g7"),
-        "{}",
-        open[3].summary
-    );
+    assert!(open[3].summary.contains("in g3, g4, g5, g6 and g7"), "{}", open[3].summary);
 }
 
 #[test]
@@ -358,10 +293,7 @@ fn groups_that_left_healthy_share_no_page_with_one_that_failed() {
     let fleet = with_incident_after(&in_groups(60, 6, None), 5 * MINUTE);
     let mut trial = Trial::new(&fleet);
     trial.kill([0], MINUTE);
-    trial
-        .run_until(2 * MINUTE)
-        .replay
-        .set_fleet(&without(&fleet, 0..50));
+    trial.run_until(2 * MINUTE).replay.set_fleet(&without(&fleet, 0..50));
     let opened = trial.run_until(DAY).opened.iter();
     let opened: Vec<_> = opened
         .map(|(_, incident)| (incident.groups.len(), incident.headline.is_scaled_to_zero()))
@@ -376,10 +308,7 @@ fn shared_page_continues_after_a_restart_and_covers_no_group_after_a_rollback() 
     world.kill([0, 2, 4, 6]);
     world.run(40);
     let saved = serde_json::to_value(world.monitors[0].tracker.save()).unwrap();
-    assert_eq!(
-        saved["open"][0]["incident"]["groups"],
-        serde_json::json!([])
-    );
+    assert_eq!(saved["open"][0]["incident"]["groups"], serde_json::json!([]));
     world.restart(0, true);
     world.run(40);
     assert_eq!(world.paged(), ["group=*"]);
@@ -402,12 +331,7 @@ fn older_peers_get_an_unlisted_member_while_elastic_hosts_are_down() {
     let mut world = World::new(elastic(1), 1);
     let unlisted = |world: &mut World| {
         world.run(30);
-        let (_, members) = world.monitors[0]
-            .tracker
-            .share()
-            .members
-            .pop_first()
-            .unwrap();
+        let (_, members) = world.monitors[0].tracker.share().members.pop_first().unwrap();
         members
             .affected
             .iter()

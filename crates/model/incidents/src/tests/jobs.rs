@@ -51,14 +51,7 @@ impl FleetView for Jobs {
 }
 
 fn tracker() -> Tracker {
-    Tracker::new(
-        Locale {
-            zone: TimeZone::UTC,
-            url: String::new(),
-        },
-        None,
-        [].into(),
-    )
+    Tracker::new(Locale { zone: TimeZone::UTC, url: String::new() }, None, [].into())
 }
 
 /// Makes a step at a second, and returns the open incidents.
@@ -93,11 +86,7 @@ fn step_with(
     failing: Vec<Finding>,
     peers: &[Arc<Incident>],
 ) -> Vec<Arc<Incident>> {
-    let jobs = Jobs {
-        fleet: Arc::default(),
-        failing,
-        has_older_peer: false,
-    };
+    let jobs = Jobs { fleet: Arc::default(), failing, has_older_peer: false };
     step_in(tracker, second, role, &jobs, peers)
 }
 
@@ -114,10 +103,7 @@ fn step_in(
         now: Moment(second * 1_000_000_000),
         time: second * 1_000,
         role,
-        peers: &peers
-            .iter()
-            .map(|peer| peer.headline.clone())
-            .collect::<Vec<_>>(),
+        peers: &peers.iter().map(|peer| peer.headline.clone()).collect::<Vec<_>>(),
     });
     tracker.open()
 }
@@ -126,21 +112,12 @@ fn step_in(
 fn job_has_one_incident_until_it_is_well() {
     let mut tracker = tracker();
     let mut step = |second, fault| step(&mut tracker, second, Role::Alone, fault, &[]);
-    assert!(
-        step(1, Some(("hangs", true))).is_empty(),
-        "its host is down"
-    );
+    assert!(step(1, Some(("hangs", true))).is_empty(), "its host is down");
     let first = step(2, Some(("hangs", false))).remove(0);
     let later = step(3, Some(("failed", true))).remove(0);
-    assert_eq!(
-        (&later.headline, &*later.summary),
-        (&first.headline, "failed")
-    );
+    assert_eq!((&later.headline, &*later.summary), (&first.headline, "failed"));
     assert!(step(4, None).is_empty());
-    assert_ne!(
-        step(5, Some(("hangs", false)))[0].headline.id,
-        first.headline.id
-    );
+    assert_ne!(step(5, Some(("hangs", false)))[0].headline.id, first.headline.id);
 }
 
 #[test]
@@ -148,13 +125,7 @@ fn monitors_that_both_opened_an_incident_keep_the_first() {
     let (mut one, mut other, fault) = (tracker(), tracker(), Some(("failed", false)));
     for second in 1..10 {
         step(&mut one, second, Role::Leader, fault, &[]);
-        step(
-            &mut other,
-            second,
-            Role::Follower,
-            fault.filter(|_| second > 4),
-            &[],
-        );
+        step(&mut other, second, Role::Follower, fault.filter(|_| second > 4), &[]);
     }
     let (first, second) = (one.open(), other.open());
     assert_ne!(first, second);
@@ -166,11 +137,7 @@ fn monitors_that_both_opened_an_incident_keep_the_first() {
 fn earlier_twin_of_a_follower_yields_unless_an_older_release_would_keep_it() {
     for has_older_peer in [false, true] {
         let (mut leader, mut follower) = (tracker(), tracker());
-        let jobs = Jobs {
-            fleet: Arc::default(),
-            failing: dumps(1),
-            has_older_peer,
-        };
+        let jobs = Jobs { fleet: Arc::default(), failing: dumps(1), has_older_peer };
         for second in 1..25 {
             step_in(&mut follower, second, Role::Follower, &jobs, &[]);
             let failing = dumps((second > 12).into());
@@ -197,10 +164,7 @@ fn resumed_follower_adopts_the_incident_that_opened_during_its_pause() {
     for second in [20, 21] {
         assert_eq!(step(&mut follower, second, Role::Follower, fault, &[]), []);
     }
-    assert_eq!(
-        step(&mut follower, 22, Role::Follower, fault, &opened),
-        opened
-    );
+    assert_eq!(step(&mut follower, 22, Role::Follower, fault, &opened), opened);
 }
 
 #[test]
@@ -210,13 +174,7 @@ fn leader_whose_steps_are_all_slow_still_opens_an_incident() {
         step(&mut leader, second, Role::Leader, None, &[]);
     }
     for second in [16, 20] {
-        step(
-            &mut leader,
-            second,
-            Role::Leader,
-            Some(("failed", false)),
-            &[],
-        );
+        step(&mut leader, second, Role::Leader, Some(("failed", false)), &[]);
     }
     assert_eq!(leader.open().len(), 1);
 }
@@ -232,11 +190,7 @@ fn dumps(count: u64) -> Vec<Finding> {
         summary: format!("dump on db-{host} failed"),
         since: 0,
         severity: Severity::Critical,
-        labels: [
-            ("target".into(), format!("db-{host}")),
-            ("group".into(), "db".into()),
-        ]
-        .into(),
+        labels: [("target".into(), format!("db-{host}")), ("group".into(), "db".into())].into(),
         targets: Vec::new(),
         is_explained: false,
         facts: IncidentFacts::default(),
@@ -249,26 +203,15 @@ fn job_that_fails_on_many_hosts_is_one_incident_on_all_monitors() {
     let (mut leader, mut follower) = (tracker(), tracker());
     for second in 1..600_u64 {
         let failing = dumps((second * 4).saturating_sub(40).min(20));
-        let open = step_with(
-            &mut leader,
-            second,
-            Role::Leader,
-            failing.clone(),
-            &follower.open(),
-        );
+        let open = step_with(&mut leader, second, Role::Leader, failing.clone(), &follower.open());
         step_with(&mut follower, second, Role::Follower, failing, &open);
     }
-    let [open] = &leader.open()[..] else {
-        panic!("{:?}", leader.open())
-    };
+    let [open] = &leader.open()[..] else { panic!("{:?}", leader.open()) };
     assert_eq!(open.headline.cause, "dump failed on 20 of 20 hosts");
     assert_eq!(open.headline.labels.keys().collect::<Vec<_>>(), ["group"]);
     assert_eq!(open.members.len(), 20);
     assert_eq!(follower.open(), leader.open());
-    assert_eq!(
-        step_with(&mut leader, 600, Role::Leader, dumps(1), &[])[0].affected,
-        1
-    );
+    assert_eq!(step_with(&mut leader, 600, Role::Leader, dumps(1), &[])[0].affected, 1);
     assert_eq!(step_with(&mut leader, 601, Role::Leader, dumps(0), &[]), []);
 }
 
@@ -276,19 +219,11 @@ fn job_that_fails_on_many_hosts_is_one_incident_on_all_monitors() {
 fn job_that_fails_on_one_host_after_another_pages_a_few_times() {
     let mut tracker = tracker();
     for second in 1..900 {
-        step_with(
-            &mut tracker,
-            second,
-            Role::Alone,
-            dumps((second / 20).min(20)),
-            &[],
-        );
+        step_with(&mut tracker, second, Role::Alone, dumps((second / 20).min(20)), &[]);
     }
     let open = tracker.open();
     assert_eq!(
-        open.iter()
-            .map(|open| &open.headline.cause)
-            .collect::<Vec<_>>(),
+        open.iter().map(|open| &open.headline.cause).collect::<Vec<_>>(),
         [
             "dump on db-0 failed",
             "dump on db-1 failed",
@@ -304,10 +239,7 @@ fn job_incident_of_release_0_2_continues() {
     let fault = Some(("failed", false));
     let open = step(&mut tracker(), 1, Role::Alone, fault, &[]);
     let saved = serde_json::json!({"open": [], "jobs": [&*open[0]]});
-    let locale = Locale {
-        zone: TimeZone::UTC,
-        url: String::new(),
-    };
+    let locale = Locale { zone: TimeZone::UTC, url: String::new() };
     let mut next = Tracker::new(locale, serde_json::from_value(saved).ok(), [].into());
     assert_eq!(step(&mut next, 100, Role::Alone, fault, &[]), open);
 }
@@ -337,27 +269,15 @@ fn certificate_has_an_incident_for_each_severity_that_it_reaches() {
     for (second, (failing, expected)) in (1..).zip([
         (certificate(Info, 200), &[(Info, 200)][..]),
         (certificate(Warning, 200), &[(Info, 200), (Warning, 200)]),
-        (
-            certificate(Critical, 200),
-            &[(Info, 200), (Warning, 200), (Critical, 200)],
-        ),
-        (
-            certificate(Critical, 3),
-            &[(Info, 3), (Warning, 3), (Critical, 3)],
-        ),
+        (certificate(Critical, 200), &[(Info, 200), (Warning, 200), (Critical, 200)]),
+        (certificate(Critical, 3), &[(Info, 3), (Warning, 3), (Critical, 3)]),
         (certificate(Warning, 3), &[(Info, 3), (Warning, 3)]),
         (Vec::new(), &[]),
     ]) {
         let open = step_with(&mut tracker, second, Role::Alone, failing, &[]);
-        let shown: Vec<_> = open
-            .iter()
-            .map(|one| (one.headline.severity, one.affected))
-            .collect();
+        let shown: Vec<_> = open.iter().map(|one| (one.headline.severity, one.affected)).collect();
         assert_eq!(shown, expected, "second {second}");
-        assert!(
-            open.iter()
-                .all(|one| one.headline.total == 200 && one.summary == "it expires")
-        );
+        assert!(open.iter().all(|one| one.headline.total == 200 && one.summary == "it expires"));
         ids.extend(open.iter().map(|one| one.headline.id.clone()));
     }
     assert_eq!(ids.len(), 3);
@@ -367,11 +287,7 @@ fn certificate_has_an_incident_for_each_severity_that_it_reaches() {
 fn follower_with_a_late_clock_adopts_the_critical_incident_of_a_certificate_when_it_is_due() {
     let (mut leader, mut follower) = (tracker(), tracker());
     let severity = |is_due| {
-        if is_due {
-            Severity::Critical
-        } else {
-            Severity::Warning
-        }
+        if is_due { Severity::Critical } else { Severity::Warning }
     };
     for second in 1..=20 {
         let failing = certificate(severity(second >= 10), 5);

@@ -46,9 +46,8 @@ impl FleetView for LossyFleet {
     }
 
     fn unwell(&self) -> Vec<TargetIndex> {
-        let lossy = (0..HOSTS)
-            .map(TargetIndex)
-            .filter(|host| self.histories[host.get()].is_lossy());
+        let lossy =
+            (0..HOSTS).map(TargetIndex).filter(|host| self.histories[host.get()].is_lossy());
         lossy.chain(self.found.iter().copied()).collect()
     }
 
@@ -70,10 +69,7 @@ impl FleetView for LossyFleet {
     }
 
     fn measure(&self, _: IncidentKind, hosts: &[TargetIndex]) -> Option<Measurement> {
-        let pings: Vec<_> = hosts
-            .iter()
-            .map(|host| self.histories[host.get()].pings())
-            .collect();
+        let pings: Vec<_> = hosts.iter().map(|host| self.histories[host.get()].pings()).collect();
         Some(Measurement::Loss {
             permille: (episode_rate(&pings)? * 1e3) as u32,
             one_path_of: None,
@@ -94,10 +90,7 @@ impl Run {
     fn new(seed: u64) -> Self {
         let mut fleet = Fleet::clone(&fleet(HOSTS, false));
         rack(ROW - 1).for_each(|host| fleet.targets[host as usize] = None);
-        let locale = Locale {
-            zone: TimeZone::UTC,
-            url: String::new(),
-        };
+        let locale = Locale { zone: TimeZone::UTC, url: String::new() };
         let mut finder = LossFinder::default();
         finder.set_topology(&["site", "row", "rack"].map(str::to_owned));
         Self {
@@ -133,19 +126,14 @@ impl Run {
                 let history = &mut fleet.histories[host as usize];
                 *history = history.after(is_lost.into(), !is_lost, LossPolicy::default());
             }
-            let pings = (0..)
-                .map(TargetIndex)
-                .zip(fleet.histories.iter().map(|history| history.pings()));
+            let pings =
+                (0..).map(TargetIndex).zip(fleet.histories.iter().map(|history| history.pings()));
             let losing: Vec<_> = pings
                 .filter(|&(host, pings)| has_recent_loss(pings) && !fleet.dead.contains(&host))
                 .collect();
             fleet.finder.set_time(Duration::from_secs(self.seconds));
-            fleet.scopes = fleet.finder.find(
-                &fleet.domains,
-                &losing,
-                &fleet.dead,
-                settings.loss_threshold,
-            );
+            fleet.scopes =
+                fleet.finder.find(&fleet.domains, &losing, &fleet.dead, settings.loss_threshold);
             fleet.found = fleet.scopes.concat();
             fleet.found.sort_unstable();
             self.seconds += step;
@@ -157,12 +145,7 @@ impl Run {
                 role: Role::Alone,
                 peers: &[],
             });
-            self.opened.extend(
-                changes
-                    .opened
-                    .into_iter()
-                    .map(|incident| (self.seconds, incident)),
-            );
+            self.opened.extend(changes.opened.into_iter().map(|incident| (self.seconds, incident)));
         }
         self
     }
@@ -173,9 +156,8 @@ impl Run {
 
     fn scopes(&self) -> Vec<(String, Severity)> {
         let headlines = self.opened.iter().map(|(_, incident)| &incident.headline);
-        let mut scopes: Vec<_> = headlines
-            .map(|headline| (headline.scope_text(), headline.severity))
-            .collect();
+        let mut scopes: Vec<_> =
+            headlines.map(|headline| (headline.scope_text(), headline.severity)).collect();
         scopes.sort();
         scopes
     }
@@ -183,24 +165,17 @@ impl Run {
 
 #[test]
 fn loss_of_80_hosts_is_one_incident_in_time_and_ends_with_the_loss() {
-    for (loss, within, severity) in [
-        (0.05, 120, Severity::Warning),
-        (0.3, 45, Severity::Critical),
-    ] {
+    for (loss, within, severity) in [(0.05, 120, Severity::Warning), (0.3, 45, Severity::Critical)]
+    {
         let mut slowest = 0;
         for seed in 0..4 {
             let mut run = Run::new(seed);
-            run.pass(130, &[(EIGHTY, loss)])
-                .pass_in_steps(600, INTERVAL, &[(EIGHTY, loss)]);
+            run.pass(130, &[(EIGHTY, loss)]).pass_in_steps(600, INTERVAL, &[(EIGHTY, loss)]);
             let open = run.tracker.open();
             let Some(Measurement::Loss { permille, .. }) = open[0].measurement else {
                 panic!("{open:?}");
             };
-            assert!(
-                (f64::from(permille) / 1e3 / loss - 1.0).abs() < 0.3,
-                "{}",
-                open[0].summary
-            );
+            assert!((f64::from(permille) / 1e3 / loss - 1.0).abs() < 0.3, "{}", open[0].summary);
             run.pass_in_steps(620, INTERVAL, &[]);
             assert_eq!(run.scopes(), [("row=0".into(), severity)], "seed {seed}");
             assert_eq!(run.tracker.open(), []);
@@ -259,10 +234,7 @@ fn each_cause_has_its_own_scope() {
             vec![(rack(10), 0.3), (rack(21), 0.3), (rack(32), 0.3)],
             ["rack=10", "rack=21", "rack=32"].map(critical).into(),
         ),
-        (
-            vec![(300..302, 0.6)],
-            ["target=all/300", "target=all/301"].map(warning).into(),
-        ),
+        (vec![(300..302, 0.6)], ["target=all/300", "target=all/301"].map(warning).into()),
     ] {
         for seed in 0..2 {
             let scopes = Run::new(seed).pass_in_steps(400, INTERVAL, &lossy).scopes();
@@ -304,10 +276,7 @@ fn seeds_that_blame_the_neighbour(pings: u64) -> Vec<u64> {
 
 #[test]
 fn lossy_rack_does_not_grow_into_a_scope_with_one_more_host() {
-    assert_eq!(
-        [0, 0b1, 0b10_0001].map(seeds_that_blame_the_neighbour),
-        [[0; 0]; 3]
-    );
+    assert_eq!([0, 0b1, 0b10_0001].map(seeds_that_blame_the_neighbour), [[0; 0]; 3]);
 }
 
 #[test]
@@ -315,14 +284,7 @@ fn few_bad_hosts_do_not_make_their_rack_lossy() {
     let mut run = Run::new(1);
     run.pass_in_steps(200, INTERVAL, &[(300..308, 0.6)]);
     assert_eq!(run.fleet.found, []);
-    assert_eq!(
-        run.tracker
-            .open()
-            .iter()
-            .map(|incident| incident.affected)
-            .sum::<u32>(),
-        8
-    );
+    assert_eq!(run.tracker.open().iter().map(|incident| incident.affected).sum::<u32>(), 8);
 }
 
 #[test]
@@ -330,21 +292,16 @@ fn few_bad_hosts_do_not_keep_a_repaired_scope_lossy() {
     let domains = Domains::new(&fleet(2 * ROW * RACK, false), |_| None);
     let excluded: Vec<_> = (40..ROW * RACK).map(TargetIndex).collect();
     let mut finder = LossFinder::default();
-    let all: Vec<_> = (0..40)
-        .map(|host| (TargetIndex(host), 0x11_1111 << (host % 4)))
-        .collect();
+    let all: Vec<_> = (0..40).map(|host| (TargetIndex(host), 0x11_1111 << (host % 4))).collect();
     assert_eq!(finder.find(&domains, &all, &excluded, 2)[0].len(), 40);
-    let six: Vec<_> = (0..6)
-        .map(|at| (TargetIndex(7 * at), 0b100_1001 << (14 + at % 3)))
-        .collect();
+    let six: Vec<_> = (0..6).map(|at| (TargetIndex(7 * at), 0b100_1001 << (14 + at % 3))).collect();
     assert_eq!(finder.find(&domains, &six, &excluded, 2).concat(), []);
 }
 
 #[test]
 fn loss_that_grows_becomes_critical() {
     let mut run = Run::new(1);
-    run.pass_in_steps(400, INTERVAL, &[(EIGHTY, 0.05)])
-        .pass(90, &[(EIGHTY, 0.4)]);
+    run.pass_in_steps(400, INTERVAL, &[(EIGHTY, 0.05)]).pass(90, &[(EIGHTY, 0.4)]);
     assert_eq!(
         run.scopes(),
         [Severity::Warning, Severity::Critical].map(|severity| ("row=0".into(), severity))
@@ -354,8 +311,7 @@ fn loss_that_grows_becomes_critical() {
     };
     assert!(open.summary.starts_with("row=0 loses "), "{}", open.summary);
     assert!(
-        open.summary
-            .ends_with(" % of pings, since 00:00 UTC (80 of 80 hosts)"),
+        open.summary.ends_with(" % of pings, since 00:00 UTC (80 of 80 hosts)"),
         "{}",
         open.summary
     );
@@ -365,16 +321,13 @@ fn loss_that_grows_becomes_critical() {
 fn rack_with_heavy_loss_pages_inside_a_lossy_site() {
     for seed in 0..2 {
         let mut run = Run::new(seed);
-        run.pass_in_steps(400, INTERVAL, &[(site(1), 0.04)])
-            .pass_in_steps(600, INTERVAL, &[(rack(60), 0.4), (site(1), 0.04)]);
-        let expected = [
-            ("rack=60", Severity::Critical),
-            ("site=1", Severity::Warning),
-        ];
-        assert_eq!(
-            run.scopes(),
-            expected.map(|(scope, severity)| (scope.into(), severity))
+        run.pass_in_steps(400, INTERVAL, &[(site(1), 0.04)]).pass_in_steps(
+            600,
+            INTERVAL,
+            &[(rack(60), 0.4), (site(1), 0.04)],
         );
+        let expected = [("rack=60", Severity::Critical), ("site=1", Severity::Warning)];
+        assert_eq!(run.scopes(), expected.map(|(scope, severity)| (scope.into(), severity)));
         assert!(run.opened[1].0 <= 400 + 120, "{} s", run.opened[1].0);
     }
 }
@@ -382,17 +335,14 @@ fn rack_with_heavy_loss_pages_inside_a_lossy_site() {
 #[test]
 fn rate_and_recovery_show_within_two_minutes_of_a_repair() {
     let mut run = Run::new(1);
-    run.pass_in_steps(400, INTERVAL, &[(EIGHTY, 0.3)])
-        .pass_in_steps(125, INTERVAL, &[(EIGHTY, 0.05)]);
+    run.pass_in_steps(400, INTERVAL, &[(EIGHTY, 0.3)]).pass_in_steps(
+        125,
+        INTERVAL,
+        &[(EIGHTY, 0.05)],
+    );
     let open = run.tracker.open().remove(0);
     assert!(
-        matches!(
-            open.measurement,
-            Some(Measurement::Loss {
-                permille: 30..70,
-                ..
-            })
-        ),
+        matches!(open.measurement, Some(Measurement::Loss { permille: 30..70, .. })),
         "{}",
         open.summary
     );
@@ -416,9 +366,7 @@ fn rack_is_not_its_row_because_the_other_racks_have_other_symptoms() {
             prefers_wider,
             most: 9,
         };
-        crate::search::search(&run.fleet.domains, &question).0[0]
-            .scope
-            .to_string()
+        crate::search::search(&run.fleet.domains, &question).0[0].scope.to_string()
     };
     assert_eq!([false, true].map(scope), ["rack=5", "row=1"]);
 }
@@ -426,8 +374,7 @@ fn rack_is_not_its_row_because_the_other_racks_have_other_symptoms() {
 #[test]
 fn short_interruption_is_no_loss_and_escalates_none() {
     let mut run = Run::new(1);
-    run.pass(13, &[(site(0), 1.0)])
-        .pass_in_steps(200, INTERVAL, &[]);
+    run.pass(13, &[(site(0), 1.0)]).pass_in_steps(200, INTERVAL, &[]);
     assert_eq!(run.scopes(), []);
     let mut run = Run::new(1);
     run.pass_in_steps(300, INTERVAL, &[(EIGHTY, 0.04)])
@@ -441,28 +388,17 @@ fn dead_hosts_do_not_dilute_the_loss_of_their_scope() {
     let mut run = Run::new(1);
     run.fleet.dead = (0..900).map(|host| TargetIndex(1_000 + host)).collect();
     run.pass_in_steps(200, INTERVAL, &[(1_000..1_900, 0.0), (1_900..2_000, 0.05)]);
-    assert_eq!(
-        run.fleet.found,
-        (1_900..2_000).map(TargetIndex).collect::<Vec<_>>()
-    );
+    assert_eq!(run.fleet.found, (1_900..2_000).map(TargetIndex).collect::<Vec<_>>());
 }
 
 #[test]
 fn background_loss_opens_nothing() {
-    assert_eq!(
-        Run::new(1).pass_in_steps(4 * 3_600, INTERVAL, &[]).scopes(),
-        []
-    );
+    assert_eq!(Run::new(1).pass_in_steps(4 * 3_600, INTERVAL, &[]).scopes(), []);
 }
 
 #[test]
 #[ignore = "takes minutes: cargo xtask simulate"]
 fn background_loss_opens_nothing_in_a_month() {
-    assert_eq!(
-        Run::new(2)
-            .pass_in_steps(31 * 86_400, INTERVAL, &[])
-            .scopes(),
-        []
-    );
+    assert_eq!(Run::new(2).pass_in_steps(31 * 86_400, INTERVAL, &[]).scopes(), []);
     eprintln!("0.1 % loss on {HOSTS} hosts for 31 days: no incident");
 }

@@ -38,10 +38,7 @@ impl Trial {
     }
 
     pub fn with(fleet: &Arc<Fleet>, settings: IncidentSettings) -> Self {
-        let locale = Locale {
-            zone: TimeZone::UTC,
-            url: String::new(),
-        };
+        let locale = Locale { zone: TimeZone::UTC, url: String::new() };
         Self {
             replay: Replay::new(fleet, settings, locale, 0),
             opened: Vec::new(),
@@ -74,8 +71,7 @@ impl Trial {
 
     pub fn run_until(&mut self, second: u64) -> &mut Self {
         while let Some((time, changes)) = self.replay.next_changes(second * 1_000) {
-            self.opened
-                .extend(changes.opened.into_iter().map(|new| (time / 1_000, new)));
+            self.opened.extend(changes.opened.into_iter().map(|new| (time / 1_000, new)));
             self.ended.extend(changes.ended);
         }
         self
@@ -87,10 +83,7 @@ impl Trial {
         let opened = opened.filter(|incident| incident.headline.severity == severity);
         opened
             .map(|incident| {
-                let text = incident
-                    .lasting_summary
-                    .as_ref()
-                    .unwrap_or(&incident.summary);
+                let text = incident.lasting_summary.as_ref().unwrap_or(&incident.summary);
                 text.replace(&format!(" since {}", incident.headline.since_text), "")
             })
             .collect()
@@ -104,10 +97,7 @@ impl Trial {
 /// Returns 3,000 hosts, of which every fifth is in the group `web`.
 pub fn fleet_with_web() -> Arc<Fleet> {
     let mut fleet = Fleet::clone(&fleet(3_000, false));
-    fleet.groups.push(Group {
-        name: "web".into(),
-        ..fleet.groups[0].clone()
-    });
+    fleet.groups.push(Group { name: "web".into(), ..fleet.groups[0].clone() });
     fleet.classes.push(fleet.classes[0].clone());
     fleet.classes[1].group = 1;
     for target in fleet.targets.iter_mut().flatten().step_by(5) {
@@ -134,9 +124,7 @@ fn rack_pages_with_its_switch_however_long_after_its_first_hosts() {
                 "rack=7: 16 of 20 hosts down; behind 140, which failed"
             ]
         );
-        let [(_, first), (paged, second)] = &trial.opened[..] else {
-            unreachable!()
-        };
+        let [(_, first), (paged, second)] = &trial.opened[..] else { unreachable!() };
         assert!(*paged <= MINUTE + later + 22 && second.headline.since >= (MINUTE + later) * 1_000);
         assert_eq!(
             (&second.follows[..], second.headline.wave),
@@ -190,26 +178,15 @@ fn growth_pages_with_the_total_and_resolves_nothing() {
     trial.kill(web(0..8), MINUTE);
     trial.kill(web(8..100), MINUTE + 40);
     trial.kill(web(100..309), MINUTE + 80);
-    let totals = trial
-        .run_until(DAY)
-        .opened
-        .iter()
-        .map(|(_, incident)| &incident.headline.tally);
-    assert_eq!(
-        totals.collect::<Vec<_>>(),
-        ["", "now 100 of 600 down", "now 309 of 600 down"]
-    );
+    let totals = trial.run_until(DAY).opened.iter().map(|(_, incident)| &incident.headline.tally);
+    assert_eq!(totals.collect::<Vec<_>>(), ["", "now 100 of 600 down", "now 309 of 600 down"]);
     assert_eq!(trial.ended, []);
 }
 
 #[test]
 fn hosts_that_share_nothing_but_the_second_are_one_page() {
     let mut fleet = Fleet::clone(&fleet(54, false));
-    fleet
-        .targets
-        .iter_mut()
-        .flatten()
-        .for_each(|target| target.labels = 0);
+    fleet.targets.iter_mut().flatten().for_each(|target| target.labels = 0);
     let mut trial = Trial::new(&fleet.into());
     trial.kill((0..54).step_by(3), MINUTE);
     assert_eq!(
@@ -242,9 +219,7 @@ fn new_death_is_named_however_many_hosts_are_down() {
     (0..3_100).for_each(|number| trial.kill([host(number)], 2 * MINUTE * u64::from(number + 1)));
     let pages = trial.run_until(5 * DAY).pages();
     let named = |page: &String| {
-        page.split(|c: char| !c.is_ascii_digit())
-            .map(str::to_owned)
-            .collect::<Vec<_>>()
+        page.split(|c: char| !c.is_ascii_digit()).map(str::to_owned).collect::<Vec<_>>()
     };
     assert!(
         (0..3_000)

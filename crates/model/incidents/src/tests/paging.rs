@@ -19,10 +19,7 @@ const LDAP: [u32; 3] = [1, 1_001, 2_001];
 pub fn with_ldap(hosts: impl IntoIterator<Item = u32>) -> Arc<Fleet> {
     let fleet = changed(&discovered(&fleet(3_000, false)), |fleet| {
         fleet.groups.push(Group::named("ldap"));
-        fleet.classes.push(Class {
-            group: 1,
-            ..Class::default()
-        });
+        fleet.classes.push(Class { group: 1, ..Class::default() });
         for host in hosts {
             fleet.targets[host as usize].as_mut().unwrap().class = ClassIndex(1);
         }
@@ -46,13 +43,9 @@ pub fn pages(trial: &mut Trial) -> Vec<String> {
 #[test]
 fn rack_or_site_pages_at_once_after_others_have_come_back() {
     let mut trial = Trial::new(&with_incident_after(&fleet(3_000, true), 5 * MINUTE));
-    for (minute, hosts) in [
-        (1, site(0)),
-        (10, rack(60)),
-        (12, rack(70)),
-        (14, rack(80)),
-        (16, site(2)),
-    ] {
+    for (minute, hosts) in
+        [(1, site(0)), (10, rack(60)), (12, rack(70)), (14, rack(80)), (16, site(2))]
+    {
         trial.fail(hosts, None, minute * MINUTE, Some(8 * MINUTE));
     }
     assert_eq!(
@@ -110,24 +103,17 @@ fn page_of_a_patch_night_names_the_stuck_host_first_and_last() {
     }
     trial.kill([199], MINUTE);
     let pages = trial.run_until(MINUTE + 4 * 92).pages();
-    assert!(
-        pages.len() == 1 && pages[0].contains("affected: 199, "),
-        "{pages:#?}"
-    );
+    assert!(pages.len() == 1 && pages[0].contains("affected: 199, "), "{pages:#?}");
     let open = trial.replay.open();
     assert!(
-        open.iter()
-            .any(|incident| incident.summary.ends_with("; remaining: 199")),
+        open.iter().any(|incident| incident.summary.ends_with("; remaining: 199")),
         "{open:#?}"
     );
 }
 
 #[test]
 fn crash_loop_pages_once() {
-    for (hosts, expected) in [
-        (&LDAP[..], "1 half group=ldap"),
-        (&[7], "8 deadline target=all/7"),
-    ] {
+    for (hosts, expected) in [(&LDAP[..], "1 half group=ldap"), (&[7], "8 deadline target=all/7")] {
         let mut trial = Trial::new(&with_ldap(LDAP));
         for (number, &host) in (0..).zip(hosts) {
             (0..30).for_each(|round| {
@@ -147,18 +133,13 @@ fn alert_keeps_firing_through_changes_of_the_inventory() {
     });
     let mut trial = Trial::new(&whole);
     trial.kill([7], MINUTE);
-    trial
-        .run_until(10 * MINUTE)
-        .replay
-        .set_fleet(&without(&whole, [7]));
+    trial.run_until(10 * MINUTE).replay.set_fleet(&without(&whole, [7]));
     trial.run_until(10 * MINUTE + 3).replay.set_fleet(&whole);
     trial.kill([7], 10 * MINUTE + 3);
     trial.run_until(20 * MINUTE).replay.set_fleet(&regrouped);
     trial.run_until(30 * MINUTE).replay.set_fleet(&renamed);
     assert_eq!(pages(&mut trial), ["6 deadline target=all/7"]);
-    let [open] = &trial.replay.open()[..] else {
-        panic!("{:?}", trial.ended)
-    };
+    let [open] = &trial.replay.open()[..] else { panic!("{:?}", trial.ended) };
     assert_eq!(open.summary, "7: down since 00:01 UTC");
     assert_eq!(open.members[0].to_string(), "new seven");
 }
@@ -182,30 +163,14 @@ fn group_pages_although_discovery_drops_each_dead_host() {
     for gone in 1..=3 {
         let time = 2 * MINUTE * gone as u64;
         trial.kill([LDAP[gone - 1]], time);
-        trial
-            .run_until(time + 30)
-            .replay
-            .set_fleet(&without(&whole, LDAP[..gone].to_vec()));
+        trial.run_until(time + 30).replay.set_fleet(&without(&whole, LDAP[..gone].to_vec()));
     }
-    assert_eq!(
-        pages(&mut trial),
-        ["4 half group=ldap", "6 last_host target=ldap/2001"]
-    );
+    assert_eq!(pages(&mut trial), ["4 half group=ldap", "6 last_host target=ldap/2001"]);
     assert!(trial.ended.is_empty(), "no host works yet");
-    trial
-        .replay
-        .set_fleet(&without(&with_ldap([7]), LDAP.to_vec()));
+    trial.replay.set_fleet(&without(&with_ldap([7]), LDAP.to_vec()));
     let closing = &trial.run_until(2 * DAY).ended[0];
-    assert_eq!(
-        closing.note,
-        "2 not recovered, but in maintenance or removed"
-    );
-    assert!(
-        closing
-            .summary
-            .starts_with("group=ldap: 2 of 3 hosts down since "),
-        "{closing:?}"
-    );
+    assert_eq!(closing.note, "2 not recovered, but in maintenance or removed");
+    assert!(closing.summary.starts_with("group=ldap: 2 of 3 hosts down since "), "{closing:?}");
 }
 
 #[test]
@@ -218,18 +183,10 @@ fn autoscaler_with_a_broken_image_pages_once_and_keeps_firing() {
     for number in 1..20 {
         let time = 3 * MINUTE * u64::from(number);
         trial.run_until(time).replay.set_fleet(&generation(number));
-        trial.fail(
-            3 * number..3 * number + 3,
-            None,
-            time,
-            (number == 19).then_some(MINUTE),
-        );
+        trial.fail(3 * number..3 * number + 3, None, time, (number == 19).then_some(MINUTE));
     }
     assert_eq!(trial.ended, []);
-    assert_eq!(
-        pages(&mut trial),
-        ["0 cold_start target=ldap/60", "8 none_up group=ldap"]
-    );
+    assert_eq!(pages(&mut trial), ["0 cold_start target=ldap/60", "8 none_up group=ldap"]);
     assert_eq!(trial.replay.open().len(), 1);
 }
 
@@ -253,17 +210,13 @@ fn start_without_history_pages_once() {
 fn slow_spread_pages_twelve_times_at_most_each_with_the_total() {
     for wait in [0, 2 * MINUTE, 5 * MINUTE] {
         let mut trial = Trial::new(&with_incident_after(&fleet_with_web(), wait));
-        (2..)
-            .zip(web(0..100))
-            .for_each(|(step, host)| trial.kill([host], 30 * step));
+        (2..).zip(web(0..100)).for_each(|(step, host)| trial.kill([host], 30 * step));
         assert!(pages(&mut trial).len() <= 12, "{:#?}", trial.pages());
         let mut total = 0;
         for (time, page) in &trial.opened {
             total += page.affected;
             // The last host to die may not have its verdict yet.
-            let mut dead = [*time, time - 16]
-                .into_iter()
-                .map(|at| (at / 30 - 1).min(100));
+            let mut dead = [*time, time - 16].into_iter().map(|at| (at / 30 - 1).min(100));
             assert!(
                 dead.any(|dead| page.summary.contains(&format!(" {dead} of 600 "))),
                 "{time}: {}",
@@ -282,21 +235,12 @@ fn mixed_rack_pages_each_owner_once_with_the_labels_of_their_hosts() {
         world.kill(rack(3));
         world.run(10 * MINUTE);
         assert_eq!(world.paged(), ["rack=3"; 4]);
-        let owners = world
-            .pages
-            .iter()
-            .map(|page| &page.headline.labels["kernel"]);
+        let owners = world.pages.iter().map(|page| &page.headline.labels["kernel"]);
         assert_eq!(owners.collect::<Vec<_>>(), ["0", "1", "2", "3"]);
-        assert_eq!(
-            world.pages.iter().map(|page| page.affected).sum::<u32>(),
-            20
-        );
+        assert_eq!(world.pages.iter().map(|page| page.affected).sum::<u32>(), 20);
         assert!(world.pages.iter().all(|page| {
             page.summary.starts_with("rack=3: 20 of 20 hosts down")
-                && page
-                    .headline
-                    .cause
-                    .starts_with("behind 60; now 20 of 20 down, including")
+                && page.headline.cause.starts_with("behind 60; now 20 of 20 down, including")
         }));
     }
 }
@@ -350,28 +294,16 @@ fn lone_hosts_of_a_group_with_one_deadline_share_a_page() {
 #[test]
 fn total_counts_the_removed_hosts_of_all_owners() {
     let whole = with_ldap(LDAP);
-    let settings = IncidentSettings {
-        owner_label: Some("site".into()),
-        ..IncidentSettings::default()
-    };
+    let settings =
+        IncidentSettings { owner_label: Some("site".into()), ..IncidentSettings::default() };
     let mut trial = Trial::with(&whole, settings);
     trial.kill([LDAP[0]], MINUTE);
-    trial
-        .run_until(2 * MINUTE)
-        .replay
-        .set_fleet(&without(&whole, [LDAP[0]]));
+    trial.run_until(2 * MINUTE).replay.set_fleet(&without(&whole, [LDAP[0]]));
     trial.kill([LDAP[1]], 3 * MINUTE);
-    let totals = trial
-        .run_until(DAY)
-        .opened
-        .iter()
-        .map(|(_, incident)| &incident.headline.tally);
+    let totals = trial.run_until(DAY).opened.iter().map(|(_, incident)| &incident.headline.tally);
     assert_eq!(
         totals.collect::<Vec<_>>(),
-        [
-            "now 2 of 3 down, including 1 with site=0",
-            "now 2 of 3 down, including 1 with site=1"
-        ]
+        ["now 2 of 3 down, including 1 with site=0", "now 2 of 3 down, including 1 with site=1"]
     );
 }
 
@@ -389,10 +321,7 @@ fn start_without_history_names_a_few_hosts() {
 fn large_page_covers_the_hosts_whose_first_miss_was_excused() {
     let fleet = changed(&fleet(9_000, false), |fleet| {
         fleet.groups.push(Group::named("batch"));
-        fleet.classes.push(Class {
-            group: 1,
-            ..Class::default()
-        });
+        fleet.classes.push(Class { group: 1, ..Class::default() });
         for host in 0..3_600 {
             fleet.targets[host].as_mut().unwrap().class = ClassIndex(1);
         }

@@ -27,19 +27,10 @@ fn of_later_release() -> Value {
 
 #[test]
 fn incident_of_a_later_release_is_read() {
-    let Incident {
-        headline,
-        measurement,
-        ..
-    } = serde_json::from_value(of_later_release()).unwrap();
-    assert_eq!(
-        (headline.kind, headline.scope),
-        (IncidentKind::Unknown, IncidentScope::Unknown)
-    );
-    assert_eq!(
-        (headline.severity, headline.pattern),
-        (Severity::Critical, Pattern::Outage)
-    );
+    let Incident { headline, measurement, .. } =
+        serde_json::from_value(of_later_release()).unwrap();
+    assert_eq!((headline.kind, headline.scope), (IncidentKind::Unknown, IncidentScope::Unknown));
+    assert_eq!((headline.severity, headline.pattern), (Severity::Critical, Pattern::Outage));
     assert_eq!(measurement, None);
 }
 
@@ -79,10 +70,7 @@ fn saved_incidents_hide_newer_kinds_and_lose_only_unknown_ones() {
         let file = json!(saved.clone().for_release(release));
         assert_eq!(file["open"].as_array().unwrap().len(), visible);
         assert_eq!(file["jobs"].is_array(), release == Release::V0_2);
-        let locale = Locale {
-            zone: jiff::tz::TimeZone::UTC,
-            url: String::new(),
-        };
+        let locale = Locale { zone: jiff::tz::TimeZone::UTC, url: String::new() };
         let tracker = Tracker::new(locale, serde_json::from_value(file).unwrap(), [].into());
         let mut restored: Vec<_> = tracker.open().iter().map(|one| one.headline.kind).collect();
         restored.sort();
@@ -112,11 +100,7 @@ fn unusual_delay_is_recognised() {
     let mut slow = headline(IncidentKind::Slow);
     slow.cause = "answers late, after 900 ms".into();
     assert!(!passed_on_by_older_release(&slow).facts.slower_than_usual);
-    slow.cause = Measurement::Slow {
-        micros: 9_000,
-        usual_micros: 300,
-    }
-    .to_string();
+    slow.cause = Measurement::Slow { micros: 9_000, usual_micros: 300 }.to_string();
     assert!(passed_on_by_older_release(&slow).facts.slower_than_usual);
 }
 
@@ -126,9 +110,6 @@ fn words_are_read_only_if_the_facts_are_missing() {
     (page.scope, page.rule) = (IncidentScope::label("group", "web"), crate::Rule::NoneUp);
     page.cause = "no host is listed (all left healthy; set min_up: 0 if that is normal)".into();
     page.facts.lack = Some(crate::Lack::NoneWorking);
-    assert_eq!(
-        serde_json::from_value::<Headline>(json!(page)).unwrap(),
-        page
-    );
+    assert_eq!(serde_json::from_value::<Headline>(json!(page)).unwrap(), page);
     assert!(passed_on_by_older_release(&page).is_scaled_to_zero());
 }

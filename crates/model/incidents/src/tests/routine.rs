@@ -28,19 +28,13 @@ pub fn with_incident_after(fleet: &Fleet, seconds: u64) -> Arc<Fleet> {
 
 pub fn discovered(fleet: &Fleet) -> Arc<Fleet> {
     changed(fleet, |fleet| {
-        fleet
-            .targets
-            .iter_mut()
-            .flatten()
-            .for_each(|target| target.origin = Origin::Listed);
+        fleet.targets.iter_mut().flatten().for_each(|target| target.origin = Origin::Listed);
     })
 }
 
 pub fn without(fleet: &Fleet, hosts: impl IntoIterator<Item = u32>) -> Arc<Fleet> {
     changed(fleet, |fleet| {
-        hosts
-            .into_iter()
-            .for_each(|host| fleet.targets[host as usize] = None);
+        hosts.into_iter().for_each(|host| fleet.targets[host as usize] = None);
     })
 }
 
@@ -61,13 +55,8 @@ fn stale_inventory_is_one_ticket_and_hides_no_death() {
     for fleet in [fleet(3_000, false), discovered(&fleet(3_000, false))] {
         let mut trial = add_silent(&fleet, site(1).step_by(13).chain([5, 2_005]), None);
         let later = [2, 1_002, 2_002];
-        (1..)
-            .zip(later)
-            .for_each(|(step, host)| trial.kill([host], 3 * step * MINUTE));
-        assert_eq!(
-            trial.run_until(DAY).pages(),
-            later.map(|host| format!("{host}: down"))
-        );
+        (1..).zip(later).for_each(|(step, host)| trial.kill([host], 3 * step * MINUTE));
+        assert_eq!(trial.run_until(DAY).pages(), later.map(|host| format!("{host}: down")));
         assert_eq!(
             trial.messages(Severity::Warning),
             ["fleet: 79 of 3,000 hosts down, never answered"]
@@ -80,21 +69,14 @@ fn typos_and_scopes_that_never_answer_page() {
     let mut trial = add_silent(&fleet(3_000, true), rack(7).chain([505, 1_505]), None);
     assert_eq!(
         trial.run_until(DAY).pages(),
-        [
-            "rack=7: 20 of 20 hosts down; behind 140, which failed",
-            "505: down",
-            "1505: down"
-        ]
+        ["rack=7: 20 of 20 hosts down; behind 140, which failed", "505: down", "1505: down"]
     );
 }
 
 #[test]
 fn stale_host_that_answers_and_dies_pages() {
-    let mut trial = add_silent(
-        &fleet(3_000, false),
-        [7, 500, 1_000, 2_000].into_iter(),
-        Some(9 * MINUTE),
-    );
+    let mut trial =
+        add_silent(&fleet(3_000, false), [7, 500, 1_000, 2_000].into_iter(), Some(9 * MINUTE));
     trial.kill([500, 1_000, 2_000], MINUTE);
     trial.kill([7], 11 * MINUTE);
     assert_eq!(trial.run_until(DAY).pages(), ["7: down"]);
@@ -112,30 +94,17 @@ fn host_that_dies_while_the_monitor_restarts_is_not_stale() {
 
 #[test]
 fn rolling_reboot_pages_five_times_at_most_and_counts_the_host_that_stays_down() {
-    for (at_once, length, pause) in [
-        (5, 60, 0),
-        (5, 30, 10),
-        (5, 240, 90),
-        (1, 45, 5),
-        (2, 90, 30),
-        (25, 120, 30),
-    ] {
+    for (at_once, length, pause) in
+        [(5, 60, 0), (5, 30, 10), (5, 240, 90), (1, 45, 5), (2, 90, 30), (25, 120, 30)]
+    {
         for stuck in [0, 7, 120, 199] {
             let mut trial = Trial::new(&fleet_with_web());
             for (number, host) in (0..).zip(web(0..200)) {
                 let start = MINUTE + number / at_once * (length + pause);
-                trial.fail(
-                    [host],
-                    None,
-                    start,
-                    (number != stuck).then_some(length - number % 7),
-                );
+                trial.fail([host], None, start, (number != stuck).then_some(length - number % 7));
             }
             let pages = trial.run_until(DAY).pages();
-            assert!(
-                pages.len() <= 5,
-                "{at_once} for {length} s, {stuck}: {pages:#?}"
-            );
+            assert!(pages.len() <= 5, "{at_once} for {length} s, {stuck}: {pages:#?}");
             assert_eq!(trial.messages(Severity::Warning).len(), 1);
             assert!(
                 trial
@@ -143,13 +112,8 @@ fn rolling_reboot_pages_five_times_at_most_and_counts_the_host_that_stays_down()
                     .iter()
                     .any(|incident| incident.summary.contains(" hosts restarted in "))
             );
-            let [open] = &trial.replay.open()[..] else {
-                panic!("{pages:#?}")
-            };
-            assert_eq!(
-                (open.affected, open.headline.severity),
-                (1, Severity::Critical)
-            );
+            let [open] = &trial.replay.open()[..] else { panic!("{pages:#?}") };
+            assert_eq!((open.affected, open.headline.severity), (1, Severity::Critical));
         }
     }
 }
@@ -172,12 +136,7 @@ fn restart_or_failover_during_a_rolling_reboot_keeps_the_backoff() {
         let severities = world.pages.iter().map(|page| page.headline.severity);
         assert_eq!(
             severities.collect::<Vec<_>>(),
-            [
-                Severity::Critical,
-                Severity::Critical,
-                Severity::Critical,
-                Severity::Warning
-            ]
+            [Severity::Critical, Severity::Critical, Severity::Critical, Severity::Warning]
         );
     }
 }
@@ -195,16 +154,10 @@ fn autoscaler_pages_for_no_boot_and_no_removal() {
     for gone in 1..10 {
         let time = (10 + 15 * gone as u64) * MINUTE;
         trial.kill([extra[gone]], time);
-        trial
-            .run_until(time + 20)
-            .replay
-            .set_fleet(&without(&extra[1..=gone]));
+        trial.run_until(time + 20).replay.set_fleet(&without(&extra[1..=gone]));
     }
     assert_eq!(trial.run_until(DAY).pages(), [""; 0]);
-    assert_eq!(
-        trial.messages(Severity::Warning),
-        ["fleet: 1 of 3,000 hosts down, never answered"]
-    );
+    assert_eq!(trial.messages(Severity::Warning), ["fleet: 1 of 3,000 hosts down, never answered"]);
 }
 
 #[test]
@@ -221,12 +174,8 @@ fn incident_after_delays_only_single_hosts_and_services() {
         .map(|(time, incident)| (time / 30 * 30, incident.headline.scope_text()));
     assert_eq!(
         opened.collect::<Vec<_>>(),
-        [
-            (690, "rack=70"),
-            (720, "target=all/505"),
-            (1_320, "service=all/905/db")
-        ]
-        .map(|(time, scope)| (time, scope.to_owned()))
+        [(690, "rack=70"), (720, "target=all/505"), (1_320, "service=all/905/db")]
+            .map(|(time, scope)| (time, scope.to_owned()))
     );
     assert_eq!(trial.opened[1].1.headline.since_text, "00:10 UTC");
 }
@@ -241,16 +190,8 @@ fn long_outage_names_its_days_and_keeps_its_labels() {
     let first = trial.opened[0].1.clone();
     assert!(first.summary.contains("since 00:10 UTC"), "{first:?}");
     let mut open = trial.replay.open().into_iter();
-    let later = open
-        .find(|incident| incident.headline == first.headline)
-        .unwrap();
-    assert!(
-        later.summary.contains("since 1970-01-01 00:10 UTC"),
-        "{later:?}"
-    );
+    let later = open.find(|incident| incident.headline == first.headline).unwrap();
+    assert!(later.summary.contains("since 1970-01-01 00:10 UTC"), "{later:?}");
     let last = &trial.run_until(22 * DAY).ended[0].summary;
-    assert!(
-        last.contains("from 1970-01-01 00:10 UTC to 1970-01-22 00:11 UTC"),
-        "{last}"
-    );
+    assert!(last.contains("from 1970-01-01 00:10 UTC to 1970-01-22 00:11 UTC"), "{last}");
 }

@@ -29,27 +29,16 @@ fn disturb(world: &mut World, random: &mut SmallRng) {
             .iter_mut()
             .enumerate()
             .for_each(|(other, monitor)| monitor.is_away = other == number),
-        _ => world
-            .monitors
-            .iter_mut()
-            .for_each(|monitor| monitor.is_away = false),
+        _ => world.monitors.iter_mut().for_each(|monitor| monitor.is_away = false),
     }
 }
 
 /// Lets everything recover, and expects every incident to end on every monitor.
 fn recover(world: &mut World) {
-    world
-        .monitors
-        .iter_mut()
-        .for_each(|monitor| monitor.is_away = false);
+    world.monitors.iter_mut().for_each(|monitor| monitor.is_away = false);
     world.heal(0..HOSTS);
     world.run(80);
-    assert!(
-        world
-            .monitors
-            .iter()
-            .all(|monitor| monitor.tracker.open().is_empty())
-    );
+    assert!(world.monitors.iter().all(|monitor| monitor.tracker.open().is_empty()));
 }
 
 #[test]
@@ -58,26 +47,19 @@ fn rules_hold_in_random_histories() {
     for seed in 0..env::var("HEARTPROBE_SEEDS").map_or(15, |seeds| seeds.parse().unwrap()) {
         println!("seed {seed}");
         let mut random = SmallRng::seed_from_u64(seed);
-        let mut world = World::new(
-            fleets[seed as usize % 2].clone(),
-            if seed % 3 == 0 { 3 } else { 1 },
-        );
+        let mut world =
+            World::new(fleets[seed as usize % 2].clone(), if seed % 3 == 0 { 3 } else { 1 });
         world.settings.resolve_after = Duration::from_mins(1);
         world.settings.max_open = if seed % 5 == 0 { 4 } else { 100 };
         for _ in 0..30 {
-            let (host, number) = (
-                random.random_range(0..HOSTS),
-                random.random_range(0..HOSTS / RACK),
-            );
+            let (host, number) =
+                (random.random_range(0..HOSTS), random.random_range(0..HOSTS / RACK));
             let row = (number / ROW * ROW..(number / ROW + 1) * ROW).flat_map(rack);
             match random.random_range(0..12) {
                 0 | 1 => world.kill([host]),
                 2 => world.kill(rack(number)),
                 3 => world.kill(row),
-                4 => world.harm(
-                    rack(number).step_by(2),
-                    IncidentKind::ALL[host as usize % 6],
-                ),
+                4 => world.harm(rack(number).step_by(2), IncidentKind::ALL[host as usize % 6]),
                 5 => world.heal(row),
                 6 => world.heal((0..HOSTS).filter(|_| random.random_bool(0.95))),
                 7 => {
@@ -113,20 +95,13 @@ fn one_cause_is_one_incident_whatever_happens_to_the_monitors() {
                 world.forget_races();
             }
         }
-        world
-            .monitors
-            .iter_mut()
-            .for_each(|monitor| monitor.is_away = false);
+        world.monitors.iter_mut().for_each(|monitor| monitor.is_away = false);
         world.run(20);
         world.forget_races();
         let mut paged = world.paged();
         paged.sort();
         assert_eq!(paged, ["rack=3", "row=3", "target=all/205"], "seed {seed}");
-        let ids: BTreeSet<_> = world
-            .pages
-            .iter()
-            .map(|page| page.headline.id.clone())
-            .collect();
+        let ids: BTreeSet<_> = world.pages.iter().map(|page| page.headline.id.clone()).collect();
         for monitor in &world.monitors {
             assert_eq!(
                 monitor

@@ -21,18 +21,13 @@ fn rack_is_one_incident_within_22_seconds_that_names_its_switch() {
     let mut world = world();
     world.kill(rack(7));
     world.run(22);
-    let [page] = &world.pages[..] else {
-        panic!("{:?}", world.paged())
-    };
+    let [page] = &world.pages[..] else { panic!("{:?}", world.paged()) };
     assert_eq!(
         page.summary,
         "rack=7: 20 of 20 hosts down since 00:00 UTC; behind 140, which failed"
     );
     assert_eq!(page.evidence.behind, 19);
-    assert_eq!(
-        page.headline.labels.keys().collect::<Vec<_>>(),
-        ["group", "rack", "row", "site"]
-    );
+    assert_eq!(page.headline.labels.keys().collect::<Vec<_>>(), ["group", "rack", "row", "site"]);
     world.heal(rack(7));
     world.run(299);
     assert_eq!(world.open(), ["rack=7"]);
@@ -62,10 +57,7 @@ fn outage_that_grows_opens_one_more_incident_which_refers_to_the_first() {
         world.run(60);
     }
     assert_eq!(world.open(), ["rack=7", "site=0"]);
-    assert_eq!(
-        world.pages[1].follows,
-        [world.pages[0].headline.reference()]
-    );
+    assert_eq!(world.pages[1].follows, [world.pages[0].headline.reference()]);
 }
 
 #[test]
@@ -77,10 +69,7 @@ fn members_that_stay_down_get_their_own_incidents_first() {
     world.run(30);
     world.kill([1_505]);
     world.run(280);
-    assert_eq!(
-        world.open(),
-        ["target=all/1505", "rack=7", "target=all/505"]
-    );
+    assert_eq!(world.open(), ["target=all/1505", "rack=7", "target=all/505"]);
     let summary = &world.monitors[0].ended[0].summary;
     assert!(
         summary.starts_with("site=0: 1,000 of 1,000 hosts were down from ")
@@ -96,10 +85,7 @@ fn many_scattered_members_keep_an_incident_open() {
     world.run(60);
     world.heal(site(0).filter(|host| host % 30 != 1));
     world.run(400);
-    assert_eq!(
-        (world.open(), world.pages.len()),
-        (vec!["site=0".to_owned()], 1)
-    );
+    assert_eq!((world.open(), world.pages.len()), (vec!["site=0".to_owned()], 1));
 }
 
 #[test]
@@ -146,17 +132,10 @@ fn hosts_that_get_worse_keep_a_degraded_rack_open_only_if_no_other_recovers() {
         world.run(60);
         world.heal(rack(7).skip(hosts));
         world.run(310);
-        assert_eq!(
-            world.monitors[0].ended.len(),
-            expected - 1,
-            "{kind:?} {hosts}"
-        );
+        assert_eq!(world.monitors[0].ended.len(), expected - 1, "{kind:?} {hosts}");
         world.harm(rack(7).skip(hosts), kind);
         world.run(60);
-        let pages = world
-            .pages
-            .iter()
-            .filter(|incident| incident.headline.kind == kind);
+        let pages = world.pages.iter().filter(|incident| incident.headline.kind == kind);
         assert_eq!(pages.count(), expected, "{kind:?} {hosts}");
     }
 }
@@ -174,10 +153,9 @@ fn small_page_covers_late_verdicts_only_behind_a_parent_that_has_just_died() {
     let behind = |first| (first..3_000).step_by(28);
     let fleet = changed(&fleet(3_000, false), |fleet| {
         let (group, target) = ("all".into(), "0".into());
-        fleet.classes.push(Class {
-            parents: [TargetId { group, target }].into(),
-            ..Class::default()
-        });
+        fleet
+            .classes
+            .push(Class { parents: [TargetId { group, target }].into(), ..Class::default() });
         for host in (7..3_000).step_by(7) {
             fleet.targets[host].as_mut().unwrap().class = ClassIndex(1);
         }
@@ -228,11 +206,7 @@ fn important_host_does_not_hide_in_an_incident_that_pages_nobody() {
         world.run(22);
     }
     assert_eq!(
-        world
-            .pages
-            .iter()
-            .map(|page| page.headline.severity)
-            .collect::<Vec<_>>(),
+        world.pages.iter().map(|page| page.headline.severity).collect::<Vec<_>>(),
         [Severity::Info, Severity::Critical]
     );
 }
@@ -245,16 +219,9 @@ fn incident_outlasts_a_restart_while_the_list_of_its_hosts_is_unread() {
     world.heal(rack(2));
     world.restart(0, true);
     let whole = world.hosts.fleet.clone();
-    let unread = [UnreadList {
-        group: "all".into(),
-        source: "a list".into(),
-        is_loading: false,
-    }]
-    .into();
-    world.hosts.fleet = Arc::new(Fleet {
-        unread,
-        ..Fleet::clone(&fleet(40, false))
-    });
+    let unread =
+        [UnreadList { group: "all".into(), source: "a list".into(), is_loading: false }].into();
+    world.hosts.fleet = Arc::new(Fleet { unread, ..Fleet::clone(&fleet(40, false)) });
     world.run(600);
     assert_eq!(world.open(), ["rack=2"]);
     world.hosts.fleet = whole;
@@ -287,10 +254,7 @@ fn rack_that_stays_down_succeeds_its_row() {
     world.run(30);
     world.heal(20..100);
     world.run(310);
-    assert_eq!(
-        (world.open(), world.pages.len()),
-        (vec!["rack=0".to_owned()], 2)
-    );
+    assert_eq!((world.open(), world.pages.len()), (vec!["rack=0".to_owned()], 2));
 }
 
 #[test]
@@ -301,10 +265,7 @@ fn maintenance_is_not_reported_as_a_recovery() {
     world.hosts.maintenance = rack(7).collect();
     world.run(310);
     let summary = &world.monitors[0].ended[0].summary;
-    assert!(
-        summary.ends_with("; 20 not recovered, but in maintenance or removed"),
-        "{summary}"
-    );
+    assert!(summary.ends_with("; 20 not recovered, but in maintenance or removed"), "{summary}");
 }
 
 #[test]
@@ -313,10 +274,7 @@ fn wide_incident_knows_the_labels_of_its_members() {
     world.kill(0..2_000);
     world.run(30);
     let open = world.monitors[0].tracker.open();
-    let has = |name, value| {
-        open.iter()
-            .any(|incident| incident.values.contains(name, value))
-    };
+    let has = |name, value| open.iter().any(|incident| incident.values.contains(name, value));
     assert!(has("site", "1") && has("rack", "99"));
     assert!(!has("site", "2") && !has("team", "1"));
 }

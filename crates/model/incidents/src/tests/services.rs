@@ -41,24 +41,13 @@ fn service_and_death_wait_for_their_deadline_and_count_themselves() {
         hosts.run(150);
     });
     let expected = [
-        (
-            120,
-            "app on 1: down since 00:10 UTC",
-            "1 of 6 hosts is out of service now",
-        ),
+        (120, "app on 1: down since 00:10 UTC", "1 of 6 hosts is out of service now"),
         (270, "2: down since 00:12 UTC", "1 of 6 hosts is down now"),
-        (
-            420,
-            "app on 3: down since 00:15 UTC",
-            "3 of 6 hosts are out of service now",
-        ),
+        (420, "app on 3: down since 00:15 UTC", "3 of 6 hosts are out of service now"),
     ];
     assert_eq!(rules(&pages), [Rule::Deadline; 3]);
     for ((time, _, text), (due, start, end)) in pages.iter().zip(expected) {
-        assert!(
-            *time == due && text.starts_with(start) && text.ends_with(end),
-            "{time} {text}"
-        );
+        assert!(*time == due && text.starts_with(start) && text.ends_with(end), "{time} {text}");
     }
 }
 
@@ -129,12 +118,7 @@ fn pages_of_one_service_start_no_backoff_for_another() {
     hosts.fail([4], "app");
     hosts.kill([5]);
     hosts.run(130);
-    assert_eq!(
-        rules(&hosts.pages),
-        [Rule::Deadline; 2],
-        "{:?}",
-        hosts.pages
-    );
+    assert_eq!(rules(&hosts.pages), [Rule::Deadline; 2], "{:?}", hosts.pages);
 }
 
 #[test]
@@ -147,10 +131,7 @@ fn restart_for_a_failed_check_excuses_only_single_hosts() {
         hosts.run(20);
     });
     assert_eq!(rules(&pages), [Rule::Half]);
-    assert!(
-        pages[0].0 > 200 && pages[0].2.contains("3 of 6 hosts since 00:10"),
-        "{pages:?}"
-    );
+    assert!(pages[0].0 > 200 && pages[0].2.contains("3 of 6 hosts since 00:10"), "{pages:?}");
 }
 
 #[test]
@@ -250,10 +231,6 @@ fn racks_are_failure_domains_of_a_service_only_if_several_groups_have_it() {
         _ => ("other", &["logship"]),
     };
     assert_eq!(fail_by_rack(one, false), []);
-    assert_eq!(
-        fail_by_rack(two, false),
-        [Rule::Half; 3],
-        "further racks wait for the site"
-    );
+    assert_eq!(fail_by_rack(two, false), [Rule::Half; 3], "further racks wait for the site");
     assert_eq!(fail_by_rack(two, true), [Rule::Half; 5]);
 }

@@ -24,10 +24,7 @@ fn set_class(fleet: &mut Fleet, hosts: impl IntoIterator<Item = u32>, class: Cla
 
 /// The class of the group `switches`.
 fn switch() -> Class {
-    Class {
-        group: 1,
-        ..Class::default()
-    }
+    Class { group: 1, ..Class::default() }
 }
 
 /// Returns a fleet in which the first host of each rack is in the group `switches`.
@@ -40,10 +37,7 @@ fn with_switches(edit: impl Fn(&mut Fleet)) -> Arc<Fleet> {
 }
 
 fn settings() -> IncidentSettings {
-    IncidentSettings {
-        topology: vec!["site".into(), "rack".into()],
-        ..IncidentSettings::default()
-    }
+    IncidentSettings { topology: vec!["site".into(), "rack".into()], ..IncidentSettings::default() }
 }
 
 #[test]
@@ -52,12 +46,7 @@ fn racks_after_the_third_page_as_their_site() {
     (1..8).for_each(|step| trial.kill(rack(step * 17 % 50), MINUTE * u64::from(step)));
     assert_eq!(
         pages(&mut trial),
-        [
-            "1 half rack=17",
-            "2 half rack=34",
-            "3 half rack=1",
-            "9 spreading site=0"
-        ]
+        ["1 half rack=17", "2 half rack=34", "3 half rack=1", "9 spreading site=0"]
     );
     assert_eq!(trial.opened[3].1.headline.tally, "now 140 of 1,000 down");
 }
@@ -70,9 +59,7 @@ fn switch_of_a_further_rack_pages_with_its_hosts() {
         let mut trial = Trial::with(&fleet, settings());
         (0..6).for_each(|step| trial.kill(rack(50 + step), MINUTE + phase + 50 * u64::from(step)));
         let pages = pages(&mut trial);
-        let further = pages[3..]
-            .iter()
-            .map(|page| page.split_once(' ').unwrap().1);
+        let further = pages[3..].iter().map(|page| page.split_once(' ').unwrap().1);
         assert_eq!(further.collect::<Vec<_>>(), ["spreading site=1"; 3]);
     }
 }
@@ -80,20 +67,10 @@ fn switch_of_a_further_rack_pages_with_its_hosts() {
 #[test]
 fn late_switches_of_the_third_rack_page_at_once() {
     let fleet = with_switches(|fleet| {
-        let id = |host: u32| TargetId {
-            group: "switches".into(),
-            target: host.to_string().into(),
-        };
+        let id = |host: u32| TargetId { group: "switches".into(), target: host.to_string().into() };
         let parents = (40..43).map(id).collect();
         set_class(fleet, 40..43, switch());
-        set_class(
-            fleet,
-            43..60,
-            Class {
-                parents,
-                ..Class::default()
-            },
-        );
+        set_class(fleet, 43..60, Class { parents, ..Class::default() });
     });
     let mut trial = Trial::with(&with_incident_after(&fleet, 5 * MINUTE), settings());
     trial.kill(rack(0), MINUTE);
@@ -103,10 +80,7 @@ fn late_switches_of_the_third_rack_page_at_once() {
     trial.kill(40..43, 3 * MINUTE + 30);
     let pages = pages(&mut trial);
     assert_eq!(pages[2], "3 half rack=2");
-    assert!(
-        pages.last().unwrap().starts_with("3 shared_cause"),
-        "{pages:?}"
-    );
+    assert!(pages.last().unwrap().starts_with("3 shared_cause"), "{pages:?}");
 }
 
 #[test]
@@ -124,10 +98,7 @@ fn third_page_starts_the_backoff_of_a_switch_without_a_verdict() {
             severity,
         };
         for phase in 0..5 {
-            let settings = IncidentSettings {
-                severities: racks.map(rule).into(),
-                ..settings()
-            };
+            let settings = IncidentSettings { severities: racks.map(rule).into(), ..settings() };
             let mut trial = Trial::with(&with_switches(|_| ()), settings);
             for (minute, number) in racks {
                 trial.kill(rack(number), minute * MINUTE + phase);

@@ -2,16 +2,8 @@
 
 use std::{fs, path::Path};
 
-const ORDER: [&str; 8] = [
-    "values",
-    "inventory",
-    "clocks",
-    "due",
-    "grouping",
-    "life_cycle",
-    "saved",
-    "stages",
-];
+const ORDER: [&str; 8] =
+    ["values", "inventory", "clocks", "due", "grouping", "life_cycle", "saved", "stages"];
 
 /// Returns the code of a module and of the files in its folder, without comments.
 fn code_of(module: &Path) -> String {
@@ -34,10 +26,7 @@ fn stages() -> [(&'static str, String); 8] {
 fn no_stage_imports_a_later_one() {
     for (at, (stage, code)) in stages().iter().enumerate() {
         for later in &ORDER[at + 1..] {
-            assert!(
-                !code.contains(&format!("{later}::")),
-                "{stage} uses {later}"
-            );
+            assert!(!code.contains(&format!("{later}::")), "{stage} uses {later}");
         }
     }
 }
@@ -47,9 +36,7 @@ fn no_stage_adds_methods_to_a_type_of_another() {
     for (stage, code) in stages() {
         let is_inherent = |line: &&str| line.starts_with("impl") && !line.contains(" for ");
         for line in code.lines().filter(is_inherent) {
-            let name = line
-                .split(' ')
-                .find(|word| word.starts_with(char::is_uppercase));
+            let name = line.split(' ').find(|word| word.starts_with(char::is_uppercase));
             let name = name.unwrap().split('<').next().unwrap();
             let declares = |kind| code.contains(&format!("{kind} {name}"));
             assert!(declares("struct") || declares("enum"), "{stage} has {line}");

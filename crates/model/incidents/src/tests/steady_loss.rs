@@ -31,58 +31,37 @@ fn rounds(
         }
         finder.set_time(Duration::from_secs(5 * round as u64));
         let found = finder.find(&domains, &hosts, &[], threshold).concat();
-        assert!(
-            found.is_empty() || found.len() == RACK as usize,
-            "{found:?}"
-        );
+        assert!(found.is_empty() || found.len() == RACK as usize, "{found:?}");
         (!found.is_empty()).then(|| hosts.iter().map(|host| host.1).collect())
     })
 }
 
 #[test]
 fn three_percent_are_found_within_15_minutes() {
-    let time = |seed| {
-        rounds(seed, 2.0, |_, _| 0.03)
-            .take(60 * MINUTE)
-            .position(|found| found.is_some())
-    };
+    let time =
+        |seed| rounds(seed, 2.0, |_, _| 0.03).take(60 * MINUTE).position(|found| found.is_some());
     let mut times: Vec<_> = (0..200).map(|seed| time(seed).unwrap()).collect();
     times.sort_unstable();
     // By chance, a rack that loses 3 % can stay near the threshold for a quarter of an hour.
-    assert!(
-        times[198] < 15 * MINUTE && times[199] < 25 * MINUTE,
-        "{times:?}"
-    );
+    assert!(times[198] < 15 * MINUTE && times[199] < 25 * MINUTE, "{times:?}");
 }
 
 #[test]
 fn threshold_can_be_below_one_percent() {
-    assert!(
-        rounds(1, 0.5, |_, _| 0.012)
-            .take(30 * MINUTE)
-            .any(|found| found.is_some())
-    );
+    assert!(rounds(1, 0.5, |_, _| 0.012).take(30 * MINUTE).any(|found| found.is_some()));
 }
 
 #[test]
 fn three_percent_stay_found_and_never_look_critical() {
     for found in rounds(1, 2.0, |_, _| 0.03).skip(15 * MINUTE).take(DAY / 2) {
         let rate = episode_rate(&found.unwrap());
-        assert!(
-            rate.is_none_or(|rate| (0.01..0.06).contains(&rate)),
-            "{rate:?}"
-        );
+        assert!(rate.is_none_or(|rate| (0.01..0.06).contains(&rate)), "{rate:?}");
     }
 }
 
 #[test]
 fn one_percent_is_not_found_in_a_week() {
-    assert_eq!(
-        rounds(1, 2.0, |_, _| 0.01)
-            .take(7 * DAY)
-            .position(|found| found.is_some()),
-        None
-    );
+    assert_eq!(rounds(1, 2.0, |_, _| 0.01).take(7 * DAY).position(|found| found.is_some()), None);
 }
 
 #[test]

@@ -60,11 +60,9 @@ impl Hosts {
         };
         let critical = since + time_to_critical(host, lag);
         match self.time {
-            time if time >= critical + INTERVAL => HostCondition::Symptom(Symptom {
-                kind,
-                service: None,
-                since: critical + INTERVAL,
-            }),
+            time if time >= critical + INTERVAL => {
+                HostCondition::Symptom(Symptom { kind, service: None, since: critical + INTERVAL })
+            }
             time if time >= critical && kind == IncidentKind::Down => HostCondition::Silent,
             _ => HostCondition::Well,
         }
@@ -97,20 +95,15 @@ impl FleetView for View<'_> {
     }
 
     fn unwell(&self) -> Vec<TargetIndex> {
-        self.hosts
-            .faults
-            .keys()
-            .map(|&host| self.hosts.index(host))
-            .collect()
+        self.hosts.faults.keys().map(|&host| self.hosts.index(host)).collect()
     }
 
     fn condition(&self, host: TargetIndex) -> HostCondition {
         match self.hosts.condition(self.hosts.name(host), self.lag) {
             HostCondition::Well if self.is_starting => HostCondition::Unknown,
-            HostCondition::Symptom(symptom) => HostCondition::Symptom(Symptom {
-                since: symptom.since.max(self.wiped),
-                ..symptom
-            }),
+            HostCondition::Symptom(symptom) => {
+                HostCondition::Symptom(Symptom { since: symptom.since.max(self.wiped), ..symptom })
+            }
             condition => condition,
         }
     }
@@ -123,8 +116,7 @@ impl FleetView for View<'_> {
 
     fn is_unannounced_elsewhere(&self, host: TargetIndex) -> bool {
         let fleet = self.fleet();
-        self.unannounced
-            .contains(&fleet.key_of(fleet.target(host).unwrap()))
+        self.unannounced.contains(&fleet.key_of(fleet.target(host).unwrap()))
     }
 
     fn excuses(&self, _: u64, _: &BTreeMap<String, String>) -> bool {
@@ -176,18 +168,8 @@ pub struct World {
 }
 
 pub fn tracker(saved: Option<SavedIncidents>, ended: &[Arc<Incident>]) -> Tracker {
-    let locale = Locale {
-        zone: TimeZone::UTC,
-        url: "http://monitor".into(),
-    };
-    Tracker::new(
-        locale,
-        saved,
-        ended
-            .iter()
-            .map(|incident| incident.headline.id.clone())
-            .collect(),
-    )
+    let locale = Locale { zone: TimeZone::UTC, url: "http://monitor".into() };
+    Tracker::new(locale, saved, ended.iter().map(|incident| incident.headline.id.clone()).collect())
 }
 
 impl World {
@@ -241,11 +223,7 @@ impl World {
 
     pub fn harm(&mut self, hosts: impl IntoIterator<Item = u32>, kind: IncidentKind) {
         for host in hosts {
-            let fault = self
-                .hosts
-                .faults
-                .entry(host)
-                .or_insert((kind, self.hosts.time));
+            let fault = self.hosts.faults.entry(host).or_insert((kind, self.hosts.time));
             fault.0 = kind;
         }
     }
@@ -272,10 +250,8 @@ impl World {
         let monitor = &mut self.monitors[number];
         let saved = serde_json::to_string(&monitor.tracker.save()).unwrap();
         monitor.ended.retain(|_| has_storage);
-        monitor.tracker = tracker(
-            has_storage.then(|| serde_json::from_str(&saved).unwrap()),
-            &monitor.ended,
-        );
+        monitor.tracker =
+            tracker(has_storage.then(|| serde_json::from_str(&saved).unwrap()), &monitor.ended);
         monitor.back = self.hosts.time;
         if !has_storage {
             monitor.wiped = self.hosts.time;
@@ -298,24 +274,13 @@ impl World {
 
     /// Returns the scopes of all incidents that were opened.
     pub fn paged(&self) -> Vec<String> {
-        self.pages
-            .iter()
-            .map(|incident| incident.headline.scope_text())
-            .collect()
+        self.pages.iter().map(|incident| incident.headline.scope_text()).collect()
     }
 
     /// Returns the scopes that are open on the first monitor that can judge.
     pub fn open(&self) -> Vec<String> {
-        let open = self
-            .monitors
-            .iter()
-            .find(|monitor| !monitor.is_away)
-            .unwrap()
-            .tracker
-            .open();
-        open.iter()
-            .map(|incident| incident.headline.scope_text())
-            .collect()
+        let open = self.monitors.iter().find(|monitor| !monitor.is_away).unwrap().tracker.open();
+        open.iter().map(|incident| incident.headline.scope_text()).collect()
     }
 
     pub fn run(&mut self, seconds: u64) {
@@ -324,14 +289,10 @@ impl World {
             let before = std::mem::take(&mut self.symptoms);
             for (&host, &(kind, _)) in &self.hosts.faults {
                 if (0..self.monitors.len() as u64).all(|number| {
-                    matches!(
-                        self.hosts.condition(host, lag(number)),
-                        HostCondition::Symptom(_)
-                    )
+                    matches!(self.hosts.condition(host, lag(number)), HostCondition::Symptom(_))
                 }) {
                     let known = before.get(&host).filter(|known| known.0 == kind);
-                    self.symptoms
-                        .insert(host, known.copied().unwrap_or((kind, self.hosts.time)));
+                    self.symptoms.insert(host, known.copied().unwrap_or((kind, self.hosts.time)));
                 }
             }
             // Announcements take one step.
@@ -340,9 +301,7 @@ impl World {
                 let others = announced.iter().filter(|(from, _)| *from != number);
                 self.step(
                     number,
-                    &others
-                        .map(|(_, headline)| headline.clone())
-                        .collect::<Vec<_>>(),
+                    &others.map(|(_, headline)| headline.clone()).collect::<Vec<_>>(),
                 );
             }
         }
@@ -362,9 +321,8 @@ impl World {
                 .chain(monitor.ended.clone())
                 .map(move |incident| (number, incident))
         });
-        let mut all: Vec<_> = incidents
-            .map(|(number, incident)| (number, incident.headline.clone()))
-            .collect();
+        let mut all: Vec<_> =
+            incidents.map(|(number, incident)| (number, incident.headline.clone())).collect();
         let ended: BTreeSet<_> = all
             .iter()
             .filter(|(_, headline)| headline.ended.is_some())
@@ -405,26 +363,16 @@ impl World {
             peers,
         });
         if role == Role::Unable {
-            assert!(
-                changes.opened.is_empty() && changes.ended.is_empty(),
-                "rule 6"
-            );
+            assert!(changes.opened.is_empty() && changes.ended.is_empty(), "rule 6");
             monitor.back = time;
             return;
         }
         for incident in changes.opened.iter().chain(&changes.ended) {
-            println!(
-                "{time} monitor {number}: {} {}",
-                incident.headline.id, incident.summary
-            );
+            println!("{time} monitor {number}: {} {}", incident.headline.id, incident.summary);
         }
         for opened in changes.opened {
             super::release::assert_words_give_the_facts(&opened.headline);
-            if !self
-                .pages
-                .iter()
-                .any(|page| page.headline.id == opened.headline.id)
-            {
+            if !self.pages.iter().any(|page| page.headline.id == opened.headline.id) {
                 self.pages.push(opened);
             }
         }
@@ -458,19 +406,11 @@ impl World {
             if incident.relapses() > 0 && headline.kind.is_outage() {
                 self.echo_until = self.echo_until.max(incident.repeated + 1_510_000);
             }
-            let first = self
-                .pages
-                .iter()
-                .find(|page| page.headline.id == headline.id)
-                .unwrap();
+            let first = self.pages.iter().find(|page| page.headline.id == headline.id).unwrap();
             assert_eq!(first.headline, *headline, "rule 3");
             for host in members.into_iter().map(|member| self.hosts.name(member)) {
                 incidents_of.entry(host).or_default().push(headline.kind);
-                if self
-                    .symptoms
-                    .get(&host)
-                    .is_some_and(|(kind, _)| *kind == headline.kind)
-                {
+                if self.symptoms.get(&host).is_some_and(|(kind, _)| *kind == headline.kind) {
                     monitor.last_bad.insert(headline.id.clone(), time);
                 }
             }
@@ -481,10 +421,7 @@ impl World {
         for (host, &(kind, since)) in &self.symptoms {
             // Rule 1 does not hold for the hosts of elastic groups.
             let (fleet, index) = (&self.hosts.fleet, self.hosts.index(*host));
-            if fleet
-                .target(index)
-                .is_some_and(|target| fleet.group_of(target).min_up.is_some())
-            {
+            if fleet.target(index).is_some_and(|target| fleet.group_of(target).min_up.is_some()) {
                 continue;
             }
             let kinds = incidents_of.get(host).map_or(&[][..], |kinds| kinds);

@@ -51,10 +51,8 @@ impl Clocks {
             changed.push(host);
         }
         let mut up = judged.up.clone();
-        let mut candidates = step
-            .view
-            .changed()
-            .unwrap_or_else(|| [self.all.hosts(), step.view.unwell()].concat());
+        let mut candidates =
+            step.view.changed().unwrap_or_else(|| [self.all.hosts(), step.view.unwell()].concat());
         candidates.extend(&changed);
         sort(&mut candidates);
         for host in candidates {
@@ -79,8 +77,7 @@ impl Clocks {
     }
 
     pub fn listings(&self) -> impl Iterator<Item = Listing> {
-        self.iter()
-            .map(|(host, state)| (host, state.history.past, state.history.boot))
+        self.iter().map(|(host, state)| (host, state.history.past, state.history.boot))
     }
 
     /// Returns the hosts that miss pings but are not dead yet.
@@ -91,13 +88,8 @@ impl Clocks {
 
     /// Returns the dead services of a host that no page has named.
     pub fn unannounced_services(&self, host: TargetIndex) -> impl Iterator<Item = &str> {
-        let has_symptom = self
-            .symptom(host)
-            .is_some_and(|symptom| symptom.kind.is_of_services());
-        self.get(host)
-            .filter(|_| has_symptom)
-            .into_iter()
-            .flat_map(|state| state.services.owed())
+        let has_symptom = self.symptom(host).is_some_and(|symptom| symptom.kind.is_of_services());
+        self.get(host).filter(|_| has_symptom).into_iter().flat_map(|state| state.services.owed())
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (TargetIndex, &HostState)> {
@@ -109,8 +101,7 @@ impl Clocks {
     }
 
     pub fn condition(&self, host: TargetIndex) -> &HostCondition {
-        self.get(host)
-            .map_or(&HostCondition::Well, |state| &state.condition)
+        self.get(host).map_or(&HostCondition::Well, |state| &state.condition)
     }
 
     pub fn topic(&self, host: TargetIndex) -> Option<Topic> {
@@ -118,9 +109,7 @@ impl Clocks {
     }
 
     pub fn history(&self, host: TargetIndex) -> History {
-        self.get(host)
-            .map(|state| state.history)
-            .unwrap_or_default()
+        self.get(host).map(|state| state.history).unwrap_or_default()
     }
 
     /// Returns the symptom that a host has now.
@@ -200,8 +189,7 @@ impl Clocks {
     fn sweep(&mut self, clock: Clock, resolve_after: Duration) {
         if self.next_sweep <= clock {
             self.next_sweep = clock + MEMORY;
-            self.all
-                .extract(|_, state| state.is_over(clock, resolve_after));
+            self.all.extract(|_, state| state.is_over(clock, resolve_after));
         }
     }
 
@@ -209,11 +197,7 @@ impl Clocks {
     pub fn note_pages(&mut self, open: &[OpenIncident], hosts: &[TargetIndex]) {
         let mut with_services = Vec::new();
         for &host in hosts {
-            if let Some(state) = self
-                .all
-                .get_mut(host)
-                .filter(|state| !state.services.is_empty())
-            {
+            if let Some(state) = self.all.get_mut(host).filter(|state| !state.services.is_empty()) {
                 state.services.forget_pages();
                 with_services.push(host);
             }

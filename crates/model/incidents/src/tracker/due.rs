@@ -67,11 +67,7 @@ pub struct Due {
 
 impl Due {
     pub fn restore(deadlines: Deadlines, groups: Groups) -> Self {
-        Self {
-            deadlines,
-            groups,
-            ..Self::default()
-        }
+        Self { deadlines, groups, ..Self::default() }
     }
 
     /// Continues with a new fleet. Returns whether the unchanged hosts have kept their standing.
@@ -83,26 +79,20 @@ impl Due {
         clock: Clock,
     ) -> bool {
         self.flaps.follow(change);
-        self.waiting
-            .follow(&change.old, |host| change.follow(host), clock);
+        self.waiting.follow(&change.old, |host| change.follow(host), clock);
         for host in returned {
             self.waiting.hosts.remove(host);
         }
-        let (census, topology) = (
-            std::mem::take(&mut self.census),
-            &known.inventory.settings.topology,
-        );
+        let (census, topology) =
+            (std::mem::take(&mut self.census), &known.inventory.settings.topology);
         let patched = change
             .changed
             .as_ref()
             .and_then(|changed| census.patched(known.fleet, topology, changed));
         let is_patched = patched.is_some();
         self.census = patched.unwrap_or_else(|| Census::new(known.fleet, topology));
-        let exists = |group: &str| {
-            self.census
-                .find(&IncidentScope::label("group", group))
-                .is_some()
-        };
+        let exists =
+            |group: &str| self.census.find(&IncidentScope::label("group", group)).is_some();
         self.deadlines.retain_groups(exists);
         self.groups.follow_fleet(known, &self.census);
         for &(host, _, boot) in &known.inventory.unjudged {
@@ -139,18 +129,9 @@ impl Due {
     /// Returns the hosts that have just lost or regained the excuse of `min_up`.
     pub fn take_turned(&mut self) -> Vec<TargetIndex> {
         let groups = std::mem::take(&mut self.groups.turned);
-        let hosts = self
-            .waiting
-            .hosts
-            .keys()
-            .copied()
-            .take_while(|_| !groups.is_empty());
+        let hosts = self.waiting.hosts.keys().copied().take_while(|_| !groups.is_empty());
         hosts
-            .filter(|&host| {
-                self.census
-                    .group_of(host)
-                    .is_some_and(|group| groups.contains(&group))
-            })
+            .filter(|&host| self.census.group_of(host).is_some_and(|group| groups.contains(&group)))
             .collect()
     }
 
@@ -191,12 +172,7 @@ impl Due {
         }
 
         let before = self.census.standing(host);
-        self.count(
-            known,
-            host,
-            Occasion::Changed(claim.map(|claim| claim.1)),
-            clock,
-        );
+        self.count(known, host, Occasion::Changed(claim.map(|claim| claim.1)), clock);
         let standing = match self.census.entry(host) {
             // The page of a service says nothing about what else has happened to its host.
             entry if entry.is_by_service && entry.standing == Standing::Announced => {
@@ -263,16 +239,13 @@ impl Due {
         let now = clock.saturating_sub(delay);
         // A fresh verdict can make a page due at once, and a follower would race with the leader.
         self.wake.is_some_and(|wake| wake <= now)
-            && self
-                .changed
-                .is_none_or(|(first, last)| now >= last.min(first + delay))
+            && self.changed.is_none_or(|(first, last)| now >= last.min(first + delay))
     }
 
     /// Ends the waits that are over, before the rules are applied.
     pub fn begin_round(&mut self, step: &Step<'_>, known: KnownHosts<'_>, times: Times) {
         self.changed = None;
-        self.flaps
-            .hold_back(&mut self.waiting, step.settings.resolve_after);
+        self.flaps.hold_back(&mut self.waiting, step.settings.resolve_after);
         let gathered = gathering::finish(&mut self.waiting, known, step.role, times);
         self.advance(known, &gathered, Phase::Gathered, times.now);
         if self.census.services().is_none()
@@ -315,30 +288,21 @@ impl Due {
         times: Times,
         timers: &[Option<Clock>],
     ) {
-        let hosts = self
-            .waiting
-            .iter()
-            .filter_map(|(host, candidate)| match candidate.phase {
-                Phase::Gathering => gathering::end_of(&self.waiting, known, host, role, times),
-                _ if candidate.need == Need::Elastic => None,
-                Phase::Gathered => Some(times.now),
-                Phase::Searched if candidate.shared.is_some() => {
-                    deadlines::shared_deadline(known, host)
-                }
-                Phase::Searched => Some(self.deadlines.deadline(known, host)?.0),
-            });
+        let hosts = self.waiting.iter().filter_map(|(host, candidate)| match candidate.phase {
+            Phase::Gathering => gathering::end_of(&self.waiting, known, host, role, times),
+            _ if candidate.need == Need::Elastic => None,
+            Phase::Gathered => Some(times.now),
+            Phase::Searched if candidate.shared.is_some() => {
+                deadlines::shared_deadline(known, host)
+            }
+            Phase::Searched => Some(self.deadlines.deadline(known, host)?.0),
+        });
         let scope_timers = [
             self.zones.next_timer(times.now),
             self.groups.next_due(times.now),
             self.groups.elastic.next_release(),
         ];
-        self.wake = scope_timers
-            .iter()
-            .chain(timers)
-            .flatten()
-            .copied()
-            .chain(hosts)
-            .min();
+        self.wake = scope_timers.iter().chain(timers).flatten().copied().chain(hosts).min();
         self.last_run = times.now;
         self.census.settle();
     }
@@ -382,8 +346,7 @@ impl Due {
         for (group, has_silent) in has_silent {
             // Otherwise, a backoff that this page starts would be over before the verdict.
             if has_silent {
-                self.deadlines
-                    .note_death((group, &audience), opened, opened);
+                self.deadlines.note_death((group, &audience), opened, opened);
             }
             self.deadlines.note_page((group, &audience), opened);
         }

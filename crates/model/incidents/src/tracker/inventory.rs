@@ -90,27 +90,11 @@ impl Inventory {
         mut records: Records,
         moves: BTreeMap<u64, u64>,
     ) -> Self {
-        let heritage = register
-            .as_ref()
-            .map_or(Heritage::Records, |_| Heritage::Register);
+        let heritage = register.as_ref().map_or(Heritage::Records, |_| Heritage::Register);
         let mut register = register.unwrap_or_default();
-        register.add(
-            records
-                .0
-                .iter()
-                .map(|(&key, record)| record.entry(key))
-                .collect(),
-        );
-        records
-            .0
-            .retain(|_, record| record.left.is_none() || !record.is_empty());
-        Self {
-            register,
-            records,
-            moves,
-            heritage,
-            ..Self::default()
-        }
+        register.add(records.0.iter().map(|(&key, record)| record.entry(key)).collect());
+        records.0.retain(|_, record| record.left.is_none() || !record.is_empty());
+        Self { register, records, moves, heritage, ..Self::default() }
     }
 
     /// Pauses the clocks for the time between two runs. A host that was dead before and after is
@@ -144,18 +128,14 @@ impl Inventory {
     /// Enters removed hosts into the register. Returns the endpoints of those that leave a record.
     fn dismiss(&mut self, departures: Departures, clock: Clock) -> HashSet<u64> {
         let Departures { entries, records } = departures;
-        let owed = records
-            .iter()
-            .map(|(_, record)| record.aliases[1])
-            .collect();
+        let owed = records.iter().map(|(_, record)| record.aliases[1]).collect();
 
         for entry in &entries {
             self.records.0.remove(&entry.key);
         }
         self.records.0.extend(records);
         self.register.add(entries);
-        self.register
-            .expire(clock, |key| self.records.0.contains_key(&key));
+        self.register.expire(clock, |key| self.records.0.contains_key(&key));
         owed
     }
 
@@ -180,22 +160,16 @@ impl Inventory {
         // A host can appear in one list before it leaves another, or get its address late.
 
         let unanswered =
-            unwell
-                .iter()
-                .chain(&self.unjudged)
-                .copied()
-                .filter(|&(host, past, boot)| {
-                    let is_owed =
-                        |target| !owed.is_empty() && owed.contains(&Marks::of(target).endpoint);
-                    let is_fresh = past == Past::NeverAnswered && clock <= boot + ADDRESS_REUSE;
-                    is_fresh
-                        || (past == Past::NeverAnswered || clock < boot)
-                            && fleet.target(host).is_some_and(is_owed)
-                });
-        let mut new: Vec<_> = unanswered
-            .map(|listing| listing.0)
-            .chain(added.iter().copied())
-            .collect();
+            unwell.iter().chain(&self.unjudged).copied().filter(|&(host, past, boot)| {
+                let is_owed =
+                    |target| !owed.is_empty() && owed.contains(&Marks::of(target).endpoint);
+                let is_fresh = past == Past::NeverAnswered && clock <= boot + ADDRESS_REUSE;
+                is_fresh
+                    || (past == Past::NeverAnswered || clock < boot)
+                        && fleet.target(host).is_some_and(is_owed)
+            });
+        let mut new: Vec<_> =
+            unanswered.map(|listing| listing.0).chain(added.iter().copied()).collect();
         sort(&mut new);
         let mut matches = self.register.recognise(fleet, &mut new, clock);
         new.retain(|&host| has(&added, host));
@@ -213,9 +187,7 @@ impl Inventory {
         for found in &matches {
             returns.hosts.push(found.host);
             returns.inherited.extend(self.resume(found, clock));
-            returns
-                .renamed
-                .extend(found.is_renamed.then_some((found.former_key, found.host)));
+            returns.renamed.extend(found.is_renamed.then_some((found.former_key, found.host)));
         }
         self.enrol(step, new, clock);
         returns
@@ -249,28 +221,18 @@ impl Inventory {
 
     /// Keeps the former keys under which an action or a maintenance may still hold a host.
     fn note_moves(&mut self, step: &Step<'_>, matches: &[Match], unwell: &[Listing]) {
-        let Self {
-            fleet,
-            moves,
-            records,
-            ..
-        } = self;
+        let Self { fleet, moves, records, .. } = self;
         let renamed = matches.iter().filter(|matched| matched.is_renamed);
         let renamed: HashMap<_, _> = renamed
             .filter_map(|matched| {
-                Some((
-                    matched.former_key,
-                    fleet.key_of(fleet.target(matched.host)?),
-                ))
+                Some((matched.former_key, fleet.key_of(fleet.target(matched.host)?)))
             })
             .collect();
         moves.extend(renamed.keys().map(|&key| (key, key)));
         moves.retain(|&former, key| {
             let is_unwell = records.0.contains_key(key)
                 || fleet.find_key(*key).is_some_and(|host| {
-                    unwell
-                        .binary_search_by_key(&host, |listing| listing.0)
-                        .is_ok()
+                    unwell.binary_search_by_key(&host, |listing| listing.0).is_ok()
                 });
             *key = renamed.get(key).copied().unwrap_or(*key);
             (is_unwell || step.view.is_known_dead(former)) && fleet.find_key(former).is_none()
@@ -340,10 +302,7 @@ impl Inventory {
     /// Notes that a page counts these hosts, which the fleet lacks.
     pub fn note_announced(&mut self, keys: impl Iterator<Item = u64>, clock: Clock) {
         for key in keys {
-            self.records
-                .0
-                .entry(key)
-                .and_modify(|record| record.is_announced = true);
+            self.records.0.entry(key).and_modify(|record| record.is_announced = true);
             self.recount = Some(clock);
         }
     }
@@ -357,8 +316,7 @@ impl Inventory {
     }
 
     pub fn needs_recount(&self, up: &[TargetIndex], clock: Clock) -> bool {
-        self.recount
-            .is_some_and(|due| due <= clock || !up.is_empty())
+        self.recount.is_some_and(|due| due <= clock || !up.is_empty())
     }
 
     /// Forgets the removed hosts that are too old, or replaced by new hosts that have come `up`.
@@ -379,10 +337,7 @@ impl Inventory {
         self.await_lists(empty, clock);
 
         let expiry = self.records.expire(clock, |group| short.contains(&group));
-        self.recount = expiry
-            .into_iter()
-            .chain(self.starting.filter(|&end| end > clock))
-            .min();
+        self.recount = expiry.into_iter().chain(self.starting.filter(|&end| end > clock)).min();
     }
 
     /// Counts the hosts of the last run as removed, unless their lists may still come.

@@ -111,8 +111,7 @@ impl SavedIncidents {
                     well_since: well_since.get(&key).copied(),
                     ..Member::new(key, is_affected)
                 };
-                keys.into_iter()
-                    .map(move |key| (MemberId::Key(key), member(key)))
+                keys.into_iter().map(move |key| (MemberId::Key(key), member(key)))
             };
             let members = members(saved.affected, true).chain(members(saved.recovering, false));
             OpenIncident {
@@ -122,9 +121,7 @@ impl SavedIncidents {
             }
         });
         let open = open.collect();
-        let hosts = self
-            .hosts
-            .unwrap_or_else(|| SavedHosts::of_unanswered(&self.unanswered));
+        let hosts = self.hosts.unwrap_or_else(|| SavedHosts::of_unanswered(&self.unanswered));
         (open, hosts)
     }
 }

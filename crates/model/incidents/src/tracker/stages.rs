@@ -69,9 +69,7 @@ impl Stages {
         let judged = self.inventory.take_judged(step, inherited);
 
         // 2. Clocks.
-        let readings = self
-            .clocks
-            .read(step, &self.inventory, &judged, moved, clock);
+        let readings = self.clocks.read(step, &self.inventory, &judged, moved, clock);
         let is_recounted = self.count_removed(&readings.up);
 
         // The incidents of earlier steps say which hosts they still cover.
@@ -109,11 +107,7 @@ impl Stages {
         self.adopt_offers(step);
         self.follow_peers(step);
         self.join_latecomers(step);
-        if self
-            .ledger
-            .delay
-            .is_some_and(|delay| self.due.is_awake(clock, delay))
-        {
+        if self.ledger.delay.is_some_and(|delay| self.due.is_awake(clock, delay)) {
             self.apply_rules(step, times);
         }
 
@@ -128,8 +122,7 @@ impl Stages {
     fn update_due(&mut self, step: &Step<'_>, hosts: &[TargetIndex]) {
         let known = KnownHosts::new(&self.inventory, &self.clocks);
         let claims = members::claims(&mut self.ledger, &self.clocks, hosts);
-        self.due
-            .update(step, known, hosts, &claims, self.ledger.clock);
+        self.due.update(step, known, hosts, &claims, self.ledger.clock);
     }
 
     fn review_groups(&mut self, step: &Step<'_>) {
@@ -152,15 +145,11 @@ impl Stages {
         for topic in &out_of_service {
             let (found, searched) = causes::shared(&self.facts(step), topic);
             let known = KnownHosts::new(&self.inventory, &self.clocks);
-            let due = self
-                .due
-                .note_search(known, topic, &searched, found, times.now);
+            let due = self.due.note_search(known, topic, &searched, found, times.now);
             self.announce(step, |_| due);
             self.announce(step, |f| latecomers::late_parents(f, &searched));
         }
-        self.announce(step, |f| {
-            tickets::unanswered_scopes(f, &rules::unanswered(f, &Topic::DOWN))
-        });
+        self.announce(step, |f| tickets::unanswered_scopes(f, &rules::unanswered(f, &Topic::DOWN)));
         let (unwatched, next_unwatched) = unprobed::emergencies(&self.facts(step));
         self.announce(step, |_| unwatched);
         // Each page shrinks the other domains of its hosts, which may end or start an emergency.
@@ -169,12 +158,10 @@ impl Stages {
             let mut has_paged =
                 self.announce(step, |f| scopes::of_domains(f, shortages::none_up(f)));
             for topic in &out_of_service {
-                has_paged |= self.announce(step, |f| {
-                    outages::at_deadline(f, topic, &rules::overdue(f, topic))
-                });
-                has_paged |= self.announce(step, |f| {
-                    outages::narrower(f, topic, &rules::still_down(f, topic))
-                });
+                has_paged |= self
+                    .announce(step, |f| outages::at_deadline(f, topic, &rules::overdue(f, topic)));
+                has_paged |= self
+                    .announce(step, |f| outages::narrower(f, topic, &rules::still_down(f, topic)));
             }
             if !has_paged
                 && !self.announce(step, |f| scopes::of_domains(f, shortages::last_hosts(f)))
@@ -182,22 +169,17 @@ impl Stages {
                 break;
             }
         }
-        self.announce(step, |f| {
-            tickets::never_answered(f, rules::unanswered(f, &Topic::DOWN))
-        });
+        self.announce(step, |f| tickets::never_answered(f, rules::unanswered(f, &Topic::DOWN)));
         self.announce(step, unprobed::tickets);
         self.announce_whole_groups(step);
         for topic in &in_service {
-            self.announce(step, |f| {
-                degraded::decide(f, topic, &rules::degraded(f, topic))
-            });
+            self.announce(step, |f| degraded::decide(f, topic, &rules::degraded(f, topic)));
         }
         self.announce_restarts(step);
         let next_growth = self.announce_growth(step, times.now);
 
         let known = KnownHosts::new(&self.inventory, &self.clocks);
-        self.due
-            .end_round(step.role, known, times, &[next_unwatched, next_growth]);
+        self.due.end_round(step.role, known, times, &[next_unwatched, next_growth]);
     }
 
     pub fn known(&self) -> KnownHosts<'_> {
@@ -217,22 +199,15 @@ impl Stages {
         let (removed, clock) = (change.removed(), self.ledger.clock);
         self.inventory.recount = Some(clock);
         self.count_removed(&[]);
-        let (known, census) = (
-            KnownHosts::new(&self.inventory, &self.clocks),
-            &self.due.census,
-        );
-        self.due
-            .groups
-            .remember_recipients(known, census, &removed, clock);
+        let (known, census) = (KnownHosts::new(&self.inventory, &self.clocks), &self.due.census);
+        self.due.groups.remember_recipients(known, census, &removed, clock);
         let now = (clock, step.time);
         let left =
             departures::records_of(known, census, removed.into_iter(), Some(clock), now).collect();
 
         self.clocks.follow(|host| change.follow(host));
         let unwell: Vec<_> = self.clocks.listings().collect();
-        let returns = self
-            .inventory
-            .follow_fleet(step, &change, left, &unwell, clock);
+        let returns = self.inventory.follow_fleet(step, &change, left, &unwell, clock);
         self.clocks.inherit(&returns);
         let known = KnownHosts::new(&self.inventory, &self.clocks);
         let is_patched = self.due.follow_fleet(known, &change, &returns.hosts, clock);
@@ -257,8 +232,7 @@ impl Stages {
             .unwrap_or_default();
         inventory.recount(up, &empty, &due.groups.running(), clock);
         let removed = inventory.records.unannounced();
-        due.census
-            .set_removed(removed.flat_map(|(_, host)| &host.domains));
+        due.census.set_removed(removed.flat_map(|(_, host)| &host.domains));
         true
     }
 
@@ -309,8 +283,7 @@ impl Stages {
     fn add_unlisted(&mut self, at: usize, missing: &Missing) {
         let clock = self.ledger.clock;
         members::add_unlisted(&mut self.ledger.open[at], missing, clock);
-        self.inventory
-            .note_announced(missing.unlisted.iter().copied(), clock);
+        self.inventory.note_announced(missing.unlisted.iter().copied(), clock);
         self.count_removed(&[]);
     }
 
@@ -344,12 +317,8 @@ impl Stages {
 
     fn announce_whole_groups(&mut self, step: &Step<'_>) {
         let known = KnownHosts::new(&self.inventory, &self.clocks);
-        self.due
-            .groups
-            .count(known, &self.due.census, step, self.ledger.clock);
-        if self.announce(step, |f| {
-            whole_groups::decide(f, &shortages::whole_groups(f))
-        }) {
+        self.due.groups.count(known, &self.due.census, step, self.ledger.clock);
+        if self.announce(step, |f| whole_groups::decide(f, &shortages::whole_groups(f))) {
             self.review_groups(step);
         }
     }
@@ -396,10 +365,7 @@ impl Stages {
         let (headline, clock) = (self.ledger.open[at].headline(), self.ledger.clock);
         let background = evidence::background(&self.facts(step), headline, decision);
         self.join(step, at, &decision.hosts);
-        let groups = decision
-            .groups
-            .iter()
-            .map(|group| (&*group.name, &group.recipient.labels));
+        let groups = decision.groups.iter().map(|group| (&*group.name, &group.recipient.labels));
         members::add_groups(&mut self.ledger, at, groups);
         let (open, fleet) = (&mut self.ledger.open[at], step.view.fleet());
         members::complete(open, fleet, decision, background, opened, clock);
@@ -409,8 +375,7 @@ impl Stages {
         self.inventory.note_paged(decision, clock);
         self.count_removed(&[]);
         let known = KnownHosts::new(&self.inventory, &self.clocks);
-        self.due
-            .note_page(known, &self.ledger.open[at], &decision.hosts, opened);
+        self.due.note_page(known, &self.ledger.open[at], &decision.hosts, opened);
     }
 
     /// Moves hosts into an incident, and tells the earlier stages.

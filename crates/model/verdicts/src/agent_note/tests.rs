@@ -13,10 +13,7 @@ fn status(number: u32, body: &str) -> CheckFailure {
 
 /// Returns the messages of notes that were sent in this boot, at this second.
 fn sent(notes: &[AgentNote], boot: u32, second: u64) -> Vec<Message> {
-    let beat = Message {
-        boot,
-        ..Message::beat(1, 2, 77, 9, second * SECOND)
-    };
+    let beat = Message { boot, ..Message::beat(1, 2, 77, 9, second * SECOND) };
     notes.iter().map(|note| note.encode(&beat)).collect()
 }
 

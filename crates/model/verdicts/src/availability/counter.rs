@@ -37,20 +37,12 @@ impl<'a> PeriodCounter<'a> {
         for at in (1..bounds.len()).rev() {
             bounds[at - 1].start = bounds[at - 1].start.min(bounds[at].start);
         }
-        Self {
-            stretches,
-            bounds,
-            coverage,
-            maintenance,
-            configured,
-        }
+        Self { stretches, bounds, coverage, maintenance, configured }
     }
 
     /// Returns a slice that includes every stretch that overlaps `period`.
     fn near(&self, period: &Range<u64>) -> &'a [Stretch] {
-        let first = self
-            .bounds
-            .partition_point(|bound| bound.end <= period.start);
+        let first = self.bounds.partition_point(|bound| bound.end <= period.start);
         let length = self.bounds[first..].partition_point(|bound| bound.start < period.end);
         &self.stretches[first..first + length]
     }
@@ -79,11 +71,7 @@ impl<'a> PeriodCounter<'a> {
                 time = overlap(&time, &(0..self.configured));
                 counted.unobserved -= unobserved.length_within(&time);
             }
-            let served = if time.is_empty() {
-                0
-            } else {
-                in_service(&time)
-            };
+            let served = if time.is_empty() { 0 } else { in_service(&time) };
             counted.up -= served;
             match *condition {
                 Condition::Unknown => counted.unknown += served,

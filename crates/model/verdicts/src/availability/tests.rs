@@ -25,15 +25,7 @@ impl Trial {
     }
 
     fn change(&mut self, from: Option<State>, to: Option<State>, at: u64) {
-        self.timeline.change(
-            StateChange {
-                at,
-                from,
-                to,
-                cause: at as u32,
-            },
-            &self.gaps,
-        );
+        self.timeline.change(StateChange { at, from, to, cause: at as u32 }, &self.gaps);
     }
 
     fn count(&self, now: State, period: Range<u64>) -> Availability {
@@ -43,10 +35,7 @@ impl Trial {
         let observed = unobserved.gaps_within(0..self.now).collect();
         timeline.count(
             &period,
-            &HistoryCoverage {
-                observed,
-                unobserved,
-            },
+            &HistoryCoverage { observed, unobserved },
             &TimeSet::default(),
             u64::MAX,
         )
@@ -77,10 +66,7 @@ fn outage_lasts_from_critical_until_up() {
         cause: Some(900),
     };
     assert_eq!(counted, expected);
-    assert_eq!(
-        (counted.mean_outage(), counted.observed()),
-        (Some(95), Some(0.9))
-    );
+    assert_eq!((counted.mean_outage(), counted.observed()), (Some(95), Some(0.9)));
 }
 
 #[test]
@@ -149,20 +135,13 @@ fn after_discovery(changes: &[(State, Option<State>, u64)], now: u64) -> [u64; 3
     }
     trial.now = now * 1_000;
     let counted = trial.count(Up, 0..trial.now);
-    [
-        counted.outages,
-        counted.down / 1_000,
-        counted.unknown / 1_000,
-    ]
+    [counted.outages, counted.down / 1_000, counted.unknown / 1_000]
 }
 
 #[test]
 fn discovered_target_has_five_minutes_to_come_up() {
-    let boot = [
-        (Pending, Some(Critical), 11),
-        (Critical, Some(Dead), 16),
-        (Dead, Some(Zombie), 40),
-    ];
+    let boot =
+        [(Pending, Some(Critical), 11), (Critical, Some(Dead), 16), (Dead, Some(Zombie), 40)];
     let then = |rest: &[_], now| after_discovery(&[&boot, rest].concat(), now);
     assert_eq!(then(&[(Zombie, Some(Up), 301)], 900), [0, 0, 300]);
     assert_eq!(then(&[(Zombie, Some(Up), 302)], 900), [1, 291, 10]);
@@ -189,36 +168,17 @@ fn time_before_configuration_does_not_count() {
     trial.gaps.extend([520..530, 560..570]);
     trial.change(None, Some(Pending), 600);
     let counted = trial.count(Up, 0..1_000);
-    assert_eq!(
-        (
-            counted.up,
-            counted.down,
-            counted.unknown,
-            counted.unobserved
-        ),
-        (400, 80, 20, 0)
-    );
+    assert_eq!((counted.up, counted.down, counted.unknown, counted.unobserved), (400, 80, 20, 0));
 }
 
 #[test]
 fn outage_goes_on_after_a_short_removal() {
     let (dead, pending) = (Some(State::Dead), Some(State::Pending));
     let mut timeline = StateTimeline::default();
-    for (at, from, to) in [
-        (10, Some(State::Up), dead),
-        (20, dead, None),
-        (23, None, pending),
-        (25, pending, dead),
-    ] {
-        timeline.change(
-            StateChange {
-                at,
-                from,
-                to,
-                cause: 1,
-            },
-            &[],
-        );
+    for (at, from, to) in
+        [(10, Some(State::Up), dead), (20, dead, None), (23, None, pending), (25, pending, dead)]
+    {
+        timeline.change(StateChange { at, from, to, cause: 1 }, &[]);
         if from.is_none() {
             timeline.resume_outage(1);
         }
@@ -236,17 +196,8 @@ fn outage_goes_on_after_a_short_removal() {
 fn unreachable_host_is_down_at_its_removal_once_its_lapses_count() {
     let gaps = [0..100, 125_000..126_000];
     let mut timeline = StateTimeline::default();
-    for (from, to, at) in [
-        (Up, Unknown, 10_000),
-        (Unknown, Up, 50_000),
-        (Up, Unknown, 100_000),
-    ] {
-        let change = StateChange {
-            at,
-            from: Some(from),
-            to: Some(to),
-            cause: 1,
-        };
+    for (from, to, at) in [(Up, Unknown, 10_000), (Unknown, Up, 50_000), (Up, Unknown, 100_000)] {
+        let change = StateChange { at, from: Some(from), to: Some(to), cause: 1 };
         timeline.change(change, &gaps[..1]);
         if to == Unknown {
             timeline.begin_lapse(LapseKind::Unreachable);
@@ -259,12 +210,7 @@ fn unreachable_host_is_down_at_its_removal_once_its_lapses_count() {
 
 #[test]
 fn pending_time_is_the_same_across_the_seam_of_two_copies() {
-    let change = |at, from, to| StateChange {
-        at,
-        from: Some(from),
-        to: Some(to),
-        cause: 0,
-    };
+    let change = |at, from, to| StateChange { at, from: Some(from), to: Some(to), cause: 0 };
     let (mut timeline, gaps) = (StateTimeline::default(), [0..1_000, 5_000..5_000]);
     timeline.change(change(4_000, State::Up, State::Pending), &gaps[..1]);
     timeline.change(change(6_000, State::Pending, State::Dead), &gaps);

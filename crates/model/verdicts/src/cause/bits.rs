@@ -17,11 +17,7 @@ const ESCAPE: u32 = (1 << CODE_BITS) - 1;
 
 /// Returns how many bits a code takes.
 const fn width(code: u32) -> u32 {
-    if code < ESCAPE {
-        CODE_BITS
-    } else {
-        2 * CODE_BITS
-    }
+    if code < ESCAPE { CODE_BITS } else { 2 * CODE_BITS }
 }
 
 const fn max_figure(code: u32) -> u32 {

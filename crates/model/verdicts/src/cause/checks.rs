@@ -48,10 +48,8 @@ mod tests {
             failure: CheckFailure::new(CheckFailureKind::HttpStatus, 503, b"", b""),
         }];
         let dead = |names: &[&str]| {
-            let services = names.iter().map(|&name| DeadService {
-                name: name.into(),
-                has_failed: true,
-            });
+            let services =
+                names.iter().map(|&name| DeadService { name: name.into(), has_failed: true });
             Cause::ServicesDead(services.collect())
         };
         for (cause, rest) in [

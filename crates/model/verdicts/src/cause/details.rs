@@ -18,19 +18,13 @@ pub struct CauseDetails {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failed: Vec<Box<str>>,
     /// The ICMP error that a probe caused.
-    #[serde(
-        deserialize_with = "or_default",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(deserialize_with = "or_default", skip_serializing_if = "Option::is_none")]
     pub icmp_error: Option<RejectionReason>,
     /// Who sent that error.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sender: Option<IpAddr>,
     /// How a probe failed, unless by its HTTP status.
-    #[serde(
-        deserialize_with = "or_default",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(deserialize_with = "or_default", skip_serializing_if = "Option::is_none")]
     pub failure: Option<Failure>,
     /// Scheme, host and port of the last redirect of a failed probe.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -39,10 +33,7 @@ pub struct CauseDetails {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub description: Option<Box<str>>,
     /// Where the path to the host ends, if it was traced.
-    #[serde(
-        deserialize_with = "or_default",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(deserialize_with = "or_default", skip_serializing_if = "Option::is_none")]
     pub path: Option<Box<PathFacts>>,
     /// The whole text, if the other fields cannot express it.
     #[serde(skip_serializing_if = "Option::is_none")]

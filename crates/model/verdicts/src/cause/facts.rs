@@ -56,9 +56,6 @@ impl CauseFacts {
 
 impl From<CauseKind> for CauseFacts {
     fn from(kind: CauseKind) -> Self {
-        Self {
-            kind,
-            ..Self::default()
-        }
+        Self { kind, ..Self::default() }
     }
 }

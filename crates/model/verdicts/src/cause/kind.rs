@@ -41,9 +41,6 @@ impl CauseKind {
 
     /// Returns whether the host lives, and a service of it does not.
     pub const fn is_of_services(self) -> bool {
-        matches!(
-            self,
-            Self::ServiceSilent | Self::ServicesDead | Self::FailureReported
-        )
+        matches!(self, Self::ServiceSilent | Self::ServicesDead | Self::FailureReported)
     }
 }

@@ -55,29 +55,18 @@ impl From<&PathEnd> for PathFacts {
         };
         match *end {
             PathEnd::Start(router) => at(PathOutcome::NoRouter, router),
-            PathEnd::After {
-                router,
-                hop,
-                before,
-            } => Self {
+            PathEnd::After { router, hop, before } => Self {
                 hop: Some(hop),
                 hops: before.map(|(hops, _)| hops),
                 next: before.map(|(_, next)| next),
                 ..at(PathOutcome::Silence, router)
             },
-            PathEnd::Rejected(router, error) => Self {
-                icmp_error: Some(error),
-                ..at(PathOutcome::Rejected, router)
-            },
-            PathEnd::Loop {
-                router,
-                hop,
-                through,
-            } => Self {
-                hop: Some(hop),
-                next: Some(through),
-                ..at(PathOutcome::Loop, router)
-            },
+            PathEnd::Rejected(router, error) => {
+                Self { icmp_error: Some(error), ..at(PathOutcome::Rejected, router) }
+            }
+            PathEnd::Loop { router, hop, through } => {
+                Self { hop: Some(hop), next: Some(through), ..at(PathOutcome::Loop, router) }
+            }
             PathEnd::Host(router) => at(PathOutcome::LastRouter, router),
         }
     }
@@ -88,19 +77,11 @@ impl From<&PathFacts> for PathEnd {
         let (router, hop) = (path.router, path.hop.unwrap_or_default());
         match path.outcome {
             PathOutcome::NoRouter => Self::Start(router),
-            PathOutcome::Silence => Self::After {
-                router,
-                hop,
-                before: path.hops.zip(path.next),
-            },
+            PathOutcome::Silence => Self::After { router, hop, before: path.hops.zip(path.next) },
             PathOutcome::Rejected => {
                 Self::Rejected(router, path.icmp_error.unwrap_or(RejectionReason::Other))
             }
-            PathOutcome::Loop => Self::Loop {
-                router,
-                hop,
-                through: path.next.unwrap_or(router),
-            },
+            PathOutcome::Loop => Self::Loop { router, hop, through: path.next.unwrap_or(router) },
             PathOutcome::LastRouter => Self::Host(router),
         }
     }

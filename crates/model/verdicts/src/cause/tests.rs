@@ -64,18 +64,12 @@ fn hosts_are_listed_in_plain_english() {
         let hosts = hosts.iter().map(|&host| host.into()).collect();
         Cause::ReachedFrom(hosts).to_string()
     };
-    assert_eq!(
-        told(&["db-1"]),
-        "this monitor cannot reach the host, but db-1 can"
-    );
+    assert_eq!(told(&["db-1"]), "this monitor cannot reach the host, but db-1 can");
     assert_eq!(
         told(&["db-1", "web-7"]),
         "this monitor cannot reach the host, but db-1 and web-7 can"
     );
-    assert_eq!(
-        told(&["a", "b", "c"]),
-        "this monitor cannot reach the host, but a, b and c can"
-    );
+    assert_eq!(told(&["a", "b", "c"]), "this monitor cannot reach the host, but a, b and c can");
 }
 
 #[test]

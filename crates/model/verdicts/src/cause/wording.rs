@@ -112,11 +112,7 @@ fn append(text: &mut String, clause: &str) {
 fn path_words(end: &PathEnd) -> String {
     match *end {
         PathEnd::Start(first) => format!("no router on the path answers; before, {first} did"),
-        PathEnd::After {
-            router,
-            hop,
-            before,
-        } => {
+        PathEnd::After { router, hop, before } => {
             let before =
                 before.map(|(hops, next)| format!(" of {hops}; before, it went on to {next}"));
             let before = before.unwrap_or_default();
@@ -125,11 +121,7 @@ fn path_words(end: &PathEnd) -> String {
         PathEnd::Rejected(router, error) => {
             format!("the path ends at {router}, which says {}", error.words())
         }
-        PathEnd::Loop {
-            router,
-            hop,
-            through,
-        } => format!(
+        PathEnd::Loop { router, hop, through } => format!(
             "the path has a loop: from {router}, hop {hop}, through {through} back to {router}"
         ),
         PathEnd::Host(router) => {
@@ -167,9 +159,7 @@ fn witnesses(hosts: &[Arc<str>]) -> String {
 fn dead_services(services: &[DeadService], of_silent: fn(&str, &str) -> String) -> String {
     let [silent, failed] = [false, true].map(|has_failed| {
         let alike = (services.iter()).filter(|service| service.has_failed == has_failed);
-        alike
-            .map(|service| service.name.clone())
-            .collect::<Vec<_>>()
+        alike.map(|service| service.name.clone()).collect::<Vec<_>>()
     });
     let verb = if silent.len() == 1 { "sends" } else { "send" };
     let mut text = list(&silent).map_or_else(String::new, |names| of_silent(&names, verb));

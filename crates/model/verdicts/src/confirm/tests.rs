@@ -5,10 +5,7 @@ const POLICY: Policy = Policy {
     critical_after: 2,
     dead_after: 3,
     up_after: 1,
-    overload: crate::verdict::Overload {
-        cpu: u16::MAX,
-        memory: u16::MAX,
-    },
+    overload: crate::verdict::Overload { cpu: u16::MAX, memory: u16::MAX },
 };
 
 fn plan() -> ConfirmPolicy {
@@ -16,11 +13,7 @@ fn plan() -> ConfirmPolicy {
 }
 
 fn after(outcomes: &[Outcome]) -> PingState {
-    outcomes
-        .iter()
-        .fold(PingState::default(), |ping_state, &o| {
-            ping_state.after(o, POLICY)
-        })
+    outcomes.iter().fold(PingState::default(), |ping_state, &o| ping_state.after(o, POLICY))
 }
 
 #[test]
@@ -31,26 +24,15 @@ fn only_healthy_targets_are_suspected_early() {
         suspicion.is_some()
     };
     assert!(suspected(SuspicionReason::Silent, &[Good]));
-    for outcomes in [
-        &[][..],
-        &[Good, Late],
-        &[Good, Missed],
-        &[Good, Unsent],
-        &[Late, Late],
-        &[Missed, Missed],
-    ] {
-        assert!(
-            !suspected(SuspicionReason::Silent, outcomes),
-            "{outcomes:?}"
-        );
+    for outcomes in
+        [&[][..], &[Good, Late], &[Good, Missed], &[Good, Unsent], &[Late, Late], &[Missed, Missed]]
+    {
+        assert!(!suspected(SuspicionReason::Silent, outcomes), "{outcomes:?}");
     }
     assert!(suspected(SuspicionReason::Missed, &[Good, Missed]));
     assert!(suspected(SuspicionReason::Missed, &[Late, Late, Missed]));
     assert!(suspected(SuspicionReason::Missed, &[Missed]));
-    assert!(
-        !suspected(SuspicionReason::Missed, &[Missed; 3]),
-        "it is dead"
-    );
+    assert!(!suspected(SuspicionReason::Missed, &[Missed; 3]), "it is dead");
 }
 
 #[test]
@@ -70,25 +52,14 @@ fn answered_target_is_not_suspected() {
 #[test]
 fn confirmation_stops_after_all_pings_or_an_answer() {
     let well = after(&[Outcome::Good]);
-    let suspicion = plan()
-        .suspect(SuspicionReason::Silent, well, None, 7, 6)
-        .unwrap();
+    let suspicion = plan().suspect(SuspicionReason::Silent, well, None, 7, 6).unwrap();
     let mut all = suspicion;
     let steps = [0; 4].map(|_| all.step(well, 6));
     assert_eq!(
         steps,
-        [
-            ConfirmAction::Ping,
-            ConfirmAction::Ping,
-            ConfirmAction::Wait,
-            ConfirmAction::Wait
-        ]
+        [ConfirmAction::Ping, ConfirmAction::Ping, ConfirmAction::Wait, ConfirmAction::Wait]
     );
-    assert_eq!(
-        all.step(after(&[Outcome::Missed; 3]), 6),
-        ConfirmAction::End,
-        "dead"
-    );
+    assert_eq!(all.step(after(&[Outcome::Missed; 3]), 6), ConfirmAction::End, "dead");
 
     for newest in [7, 8] {
         let mut answered = suspicion;
@@ -97,9 +68,5 @@ fn confirmation_stops_after_all_pings_or_an_answer() {
     }
     let mut blind = suspicion;
     let unsent = after(&[Outcome::Good, Outcome::Unsent]);
-    assert_eq!(
-        blind.step(unsent, 6),
-        ConfirmAction::End,
-        "the monitor cannot tell"
-    );
+    assert_eq!(blind.step(unsent, 6), ConfirmAction::End, "the monitor cannot tell");
 }

@@ -73,10 +73,7 @@ impl HeadReader {
                     ..100 => return Err(Failure::NotHttp),
                     // Interim answers precede the real one. After 101 nothing that follows is HTTP.
                     100 | 102..200 => {
-                        *self = Self {
-                            total: self.total,
-                            ..Self::default()
-                        };
+                        *self = Self { total: self.total, ..Self::default() };
                     }
                     status => return Ok(Some(self.finish(status))),
                 },
@@ -145,9 +142,7 @@ mod tests {
             let head = reader.read(&mut part)?;
             Ok(head.map(|head| head.status))
         });
-        results
-            .find(|result| *result != Ok(None))
-            .unwrap_or(Ok(None))
+        results.find(|result| *result != Ok(None)).unwrap_or(Ok(None))
     }
 
     #[test]
@@ -158,10 +153,7 @@ mod tests {
             ("HTTP/1.1 200 OK\r\nA: b\r\n", Ok(None)),
             ("HTTP/1.1 400 Bad\r\n\r\n", Ok(Some(400))),
             ("HTTP/1.1 101 Go\r\n\r\n", Ok(Some(101))),
-            (
-                "HTTP/1.1 103 Hints\r\nLink: a\r\n\r\nHTTP/1.1 503 No\r\n\r\n",
-                Ok(Some(503)),
-            ),
+            ("HTTP/1.1 103 Hints\r\nLink: a\r\n\r\nHTTP/1.1 503 No\r\n\r\n", Ok(Some(503))),
             ("HTTP/1.1 2000\r\n\r\n", Err(Failure::NotHttp)),
             ("HTTP/1.1 099\r\n\r\n", Err(Failure::NotHttp)),
             ("HTTP/1.# ###\r\n\r\n", Err(Failure::NotHttp)),
@@ -182,25 +174,13 @@ mod tests {
             (&long, Some(&*path), Framing::Close),
             ("200 OK\r\ncontent-length: 7", None, Framing::Length(7)),
             ("304 Same\r\nContent-Length: 7", None, Framing::Length(0)),
-            (
-                "200 OK\r\nTransfer-Encoding: chunked\r\nContent-Length: 7",
-                None,
-                Framing::Chunked,
-            ),
-            (
-                "103 Hints\r\nLocation: /a\r\n\r\nHTTP/1.1 200 OK",
-                None,
-                Framing::Close,
-            ),
+            ("200 OK\r\nTransfer-Encoding: chunked\r\nContent-Length: 7", None, Framing::Chunked),
+            ("103 Hints\r\nLocation: /a\r\n\r\nHTTP/1.1 200 OK", None, Framing::Close),
         ] {
             let answer = format!("HTTP/1.1 {head}\r\n\r\nbody");
             let mut rest = answer.as_bytes();
             let read = HeadReader::default().read(&mut rest).unwrap().unwrap();
-            assert_eq!(
-                (read.location.as_deref(), read.framing),
-                (location, framing),
-                "{head}"
-            );
+            assert_eq!((read.location.as_deref(), read.framing), (location, framing), "{head}");
             assert_eq!(rest, b"body");
         }
     }

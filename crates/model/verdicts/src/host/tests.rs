@@ -17,45 +17,11 @@ const NONE: ServiceSummary = ServiceSummary {
 const COLUMNS: [(&str, ServiceSummary); 7] = [
     ("no services", NONE),
     ("live", ServiceSummary { up: true, ..NONE }),
-    (
-        "live, beats arrive",
-        ServiceSummary {
-            up: true,
-            arrive: true,
-            ..NONE
-        },
-    ),
-    (
-        "overdue",
-        ServiceSummary {
-            overdue: true,
-            ..NONE
-        },
-    ),
-    (
-        "one ended, another lives",
-        ServiceSummary {
-            up: true,
-            ended: true,
-            outlived: true,
-            ..NONE
-        },
-    ),
-    (
-        "all ended",
-        ServiceSummary {
-            ended: true,
-            outlived: true,
-            ..NONE
-        },
-    ),
-    (
-        "unknown",
-        ServiceSummary {
-            unknown: true,
-            ..NONE
-        },
-    ),
+    ("live, beats arrive", ServiceSummary { up: true, arrive: true, ..NONE }),
+    ("overdue", ServiceSummary { overdue: true, ..NONE }),
+    ("one ended, another lives", ServiceSummary { up: true, ended: true, outlived: true, ..NONE }),
+    ("all ended", ServiceSummary { ended: true, outlived: true, ..NONE }),
+    ("unknown", ServiceSummary { unknown: true, ..NONE }),
 ];
 
 /// Its rows: what pings hold the host to be.
@@ -72,17 +38,12 @@ const ROWS: [(&str, Option<State>); 7] = [
 /// Returns the cells of a line of a table.
 fn cells(line: &str) -> Vec<&str> {
     let line = line.trim().trim_matches('|');
-    line.split('|')
-        .map(|cell| cell.trim().trim_matches(['`', '*']))
-        .collect()
+    line.split('|').map(|cell| cell.trim().trim_matches(['`', '*'])).collect()
 }
 
 #[test]
 fn documented_table_holds() {
-    let path = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../../docs/reference/verdicts.md"
-    );
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/verdicts.md");
     let text = fs::read_to_string(path).unwrap();
     let (_, section) = text.split_once("## Host and services").unwrap();
     let mut lines = section.lines().skip_while(|line| !line.starts_with('|'));
@@ -108,11 +69,8 @@ fn documented_table_holds() {
 }
 
 fn all() -> impl Iterator<Item = (Option<State>, ServiceSummary, State)> {
-    let pings = State::ALL
-        .into_iter()
-        .filter(|&state| state != State::Zombie)
-        .map(Some)
-        .chain([None]);
+    let pings =
+        State::ALL.into_iter().filter(|&state| state != State::Zombie).map(Some).chain([None]);
     pings.flat_map(|pings| {
         (0..1_u32 << 8).flat_map(move |bits| {
             let bit = |n: u32| bits >> n & 1 != 0;
@@ -163,51 +121,27 @@ fn rules_hold_for_any_evidence() {
 
 #[test]
 fn zombie_requires_a_host_that_outlives_its_service() {
-    let both = ServiceSummary {
-        ended: true,
-        ..NONE
-    };
+    let both = ServiceSummary { ended: true, ..NONE };
     let up = Some(State::Up);
     assert_eq!(opinion(up, both, State::Up), State::Up);
-    let outlived = ServiceSummary {
-        outlived: true,
-        ..both
-    };
+    let outlived = ServiceSummary { outlived: true, ..both };
     assert_eq!(opinion(up, outlived, State::Up), State::Zombie);
-    assert_eq!(
-        opinion(up, both, State::Zombie),
-        State::Zombie,
-        "it stays one"
-    );
-    assert_eq!(
-        opinion(Some(State::Critical), both, State::Zombie),
-        State::Critical
-    );
+    assert_eq!(opinion(up, both, State::Zombie), State::Zombie, "it stays one");
+    assert_eq!(opinion(Some(State::Critical), both, State::Zombie), State::Critical);
 }
 
 #[test]
 fn unpinged_host_may_be_overloaded() {
-    let loaded = ServiceSummary {
-        up: true,
-        loaded: true,
-        ..NONE
-    };
+    let loaded = ServiceSummary { up: true, loaded: true, ..NONE };
     assert_eq!(opinion(None, loaded, State::Up), State::Overloaded);
 }
 
 #[test]
 fn announced_restart_is_at_most_critical() {
-    let services = ServiceSummary {
-        overdue: true,
-        restarts: true,
-        ..NONE
-    };
+    let services = ServiceSummary { overdue: true, restarts: true, ..NONE };
     for pings in [State::Up, State::Critical, State::Unknown] {
         assert_eq!(opinion(Some(pings), services, State::Up), pings);
     }
-    assert_eq!(
-        opinion(Some(State::Dead), services, State::Up),
-        State::Critical
-    );
+    assert_eq!(opinion(Some(State::Dead), services, State::Up), State::Critical);
     assert_eq!(opinion(None, services, State::Up), State::Critical);
 }

@@ -33,10 +33,7 @@ pub(super) struct HostCounts {
 impl HostCounts {
     /// Returns the counts of one empty location.
     pub fn of_location() -> Self {
-        Self {
-            locations: 1,
-            ..Self::default()
-        }
+        Self { locations: 1, ..Self::default() }
     }
 
     pub fn add(&mut self, reach: Reach, stopped: Option<Step>) {
@@ -115,9 +112,7 @@ impl CountsByPolicy {
         super::reference_tests::count_work();
         let mut total = PartCounts::default();
         for (policy, counts) in &self.0 {
-            let recent = counts
-                .stopped
-                .range(Step::of(since.saturating_sub(policy.window))..);
+            let recent = counts.stopped.range(Step::of(since.saturating_sub(policy.window))..);
             total.answering += counts.answering;
             total.silent += counts.silent;
             total.stopped += recent.map(|(_, count)| count).sum::<u32>();

@@ -40,11 +40,7 @@ struct Part {
 impl Sums {
     fn insert(&mut self, location: &Location, counts: &HostCounts) {
         for part in location.parts() {
-            self.parts
-                .entry(part)
-                .or_default()
-                .locations
-                .insert(*location);
+            self.parts.entry(part).or_default().locations.insert(*location);
         }
         self.edit(location, |sum| sum.add_all(counts));
     }
@@ -52,11 +48,7 @@ impl Sums {
     /// Edits all sums that include a location.
     fn edit(&mut self, location: &Location, edit: impl Fn(&mut HostCounts)) {
         for part in location.parts() {
-            self.parts
-                .entry(part)
-                .or_default()
-                .all
-                .edit(location.policy, &edit);
+            self.parts.entry(part).or_default().all.edit(location.policy, &edit);
         }
         self.edit_if_unexplained(location, edit);
     }
@@ -74,10 +66,7 @@ impl Sums {
     }
 
     fn locations(&self, part: SharedPart) -> impl Iterator<Item = &Location> {
-        self.parts
-            .get(&part)
-            .into_iter()
-            .flat_map(|part| &part.locations)
+        self.parts.get(&part).into_iter().flat_map(|part| &part.locations)
     }
 }
 
@@ -131,26 +120,19 @@ impl Parts {
 
     /// Notes that a part has become a suspect, or has ceased to be one.
     pub fn set_suspected(&mut self, part: SharedPart, is_suspected: bool) {
-        let edit = if is_suspected {
-            HostCounts::remove_all
-        } else {
-            HostCounts::add_all
-        };
+        let edit = if is_suspected { HostCounts::remove_all } else { HostCounts::add_all };
         // Only the locations that no other suspect explains are affected.
         self.sums.suspected.remove(&part);
         for location in self.sums.locations(part).copied().collect::<Vec<_>>() {
             let counts = &self.locations[&location];
-            self.sums
-                .edit_if_unexplained(&location, |sum| edit(sum, counts));
+            self.sums.edit_if_unexplained(&location, |sum| edit(sum, counts));
         }
         self.sums.suspected.extend(is_suspected.then_some(part));
     }
 
     pub fn unsuspected(&self) -> BTreeSet<SharedPart> {
         let parts = self.sums.parts.keys().copied();
-        parts
-            .filter(|part| !self.sums.suspected.contains(part))
-            .collect()
+        parts.filter(|part| !self.sums.suspected.contains(part)).collect()
     }
 
     /// Takes the parts that must be checked at `now`. An unchanged part can fail only at an earlier
@@ -178,8 +160,7 @@ impl Parts {
     /// Counts the hosts at the unexplained locations of a part.
     pub fn unexplained(&self, part: SharedPart, now: Moment) -> PartCounts {
         let part = self.sums.parts.get(&part);
-        part.map(|part| part.unexplained.total(now))
-            .unwrap_or_default()
+        part.map(|part| part.unexplained.total(now)).unwrap_or_default()
     }
 
     /// Returns how many hosts at unexplained locations have recently fallen silent.

@@ -39,11 +39,7 @@ impl Ranking {
             #[cfg(test)]
             super::reference_tests::count_work();
             let &(Reverse(stopped), part) = alike.first()?;
-            Some((
-                u64::from(stopped),
-                u64::from(all_stopped + answering),
-                Reverse(part),
-            ))
+            Some((u64::from(stopped), u64::from(all_stopped + answering), Reverse(part)))
         });
         let best = scores.max_by(|(both, either, part), (other_both, other_either, other)| {
             (both * other_either, part).cmp(&(other_both * either, other))

@@ -42,11 +42,7 @@ fn count<'a>(
         threshold = threshold.max(u32::from(host.at.policy.threshold));
     }
     let all = answering + stopped;
-    (
-        answering,
-        stopped,
-        all >= 10 && weight * stopped * 100 >= all * threshold,
-    )
+    (answering, stopped, all >= 10 && weight * stopped * 100 >= all * threshold)
 }
 
 fn next_suspect(hosts: &[Host], suspects: &[Suspect], now: Moment) -> Option<SharedPart> {
@@ -59,21 +55,12 @@ fn next_suspect(hosts: &[Host], suspects: &[Suspect], now: Moment) -> Option<Sha
             count(hosts.iter().filter(|host| host.has(part)), now, 1);
         has_failed.then_some((part, f64::from(stopped) / f64::from(all + answering)))
     });
-    Some(
-        failed
-            .reduce(|best, new| if new.1 > best.1 { new } else { best })?
-            .0,
-    )
+    Some(failed.reduce(|best, new| if new.1 > best.1 { new } else { best })?.0)
 }
 
 fn update(hosts: &[Host], suspects: &mut Vec<Suspect>, has_died: bool, now: Moment) {
     while has_died && let Some(part) = next_suspect(hosts, suspects, now) {
-        suspects.push(Suspect {
-            part,
-            hosts: 0,
-            silent: BTreeMap::new(),
-            since: now,
-        });
+        suspects.push(Suspect { part, hosts: 0, silent: BTreeMap::new(), since: now });
     }
     suspects.retain_mut(|suspect| {
         let in_part = hosts.iter().filter(|host| host.has(suspect.part));
@@ -92,10 +79,7 @@ fn location(gateway: u8, group: u32, policy: usize) -> Location {
         interface: (gateway > 0).then_some(InterfaceIndex(u32::from(gateway / 3))),
         gateway: (gateway > 1).then_some([192, 0, 2, gateway].into()),
         group,
-        policy: MassFailurePolicy {
-            threshold,
-            window: seconds * SECOND,
-        },
+        policy: MassFailurePolicy { threshold, window: seconds * SECOND },
     }
 }
 
@@ -192,16 +176,8 @@ fn work_is_proportional_to_the_groups() {
 fn groups_that_died_long_ago_are_not_checked_again() {
     let mut failures = MassFailures::default();
     for host in 0..10_000 {
-        for change in [
-            [Reach::New, Reach::Answers],
-            [Reach::Answers, Reach::Silent],
-        ] {
-            failures.change(
-                TargetIndex(host),
-                location(2, host / 10, 0),
-                change,
-                Moment(0),
-            );
+        for change in [[Reach::New, Reach::Answers], [Reach::Answers, Reach::Silent]] {
+            failures.change(TargetIndex(host), location(2, host / 10, 0), change, Moment(0));
         }
     }
     failures.update(true, Moment(60 * SECOND));

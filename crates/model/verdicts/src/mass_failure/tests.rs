@@ -3,10 +3,7 @@ use std::sync::Arc;
 use super::*;
 
 const SECOND: u64 = 1_000_000_000;
-const POLICY: MassFailurePolicy = MassFailurePolicy {
-    threshold: 60,
-    window: 11 * SECOND,
-};
+const POLICY: MassFailurePolicy = MassFailurePolicy { threshold: 60, window: 11 * SECOND };
 
 /// A fleet in which hosts stop answering and die.
 #[derive(Default)]
@@ -78,10 +75,7 @@ fn suspect_matches_the_silent_hosts_best() {
     for (hosts, suspect) in [
         // All behind the first gateway, of both groups.
         ([(1, 0, 50, 50), (1, 1, 50, 44), (2, 0, 50, 0)], gateway(1)),
-        (
-            [(1, 0, 50, 50), (1, 1, 50, 0), (2, 0, 50, 48)],
-            SharedPart::Group(0),
-        ),
+        ([(1, 0, 50, 50), (1, 1, 50, 0), (2, 0, 50, 48)], SharedPart::Group(0)),
         (
             [(1, 0, 50, 50), (1, 1, 50, 50), (2, 0, 50, 49)],
             SharedPart::Interface(InterfaceIndex(2)),
@@ -106,10 +100,7 @@ fn two_failures_have_two_suspects() {
     }
     fleet.fall_silent(at(1, 1), 50);
     fleet.fall_silent(at(2, 2), 40);
-    assert_eq!(
-        fleet.suspects_after(5),
-        [(gateway(1), 50, 50), (gateway(2), 40, 50)]
-    );
+    assert_eq!(fleet.suspects_after(5), [(gateway(1), 50, 50), (gateway(2), 40, 50)]);
 }
 
 #[test]
@@ -226,18 +217,10 @@ fn verdict_shows_whether_a_host_answers() {
         (State::Overloaded, Cause::Late(700), Reach::Answers),
         (State::Zombie, Cause::PortClosed, Reach::Answers),
         (State::Unknown, Cause::PingsUnsent, Reach::Answers),
-        (
-            State::Unknown,
-            Cause::MassFailure(Arc::default()),
-            Reach::Silent,
-        ),
+        (State::Unknown, Cause::MassFailure(Arc::default()), Reach::Silent),
         (State::Critical, Cause::Missed(2), Reach::Silent),
         (State::Critical, Cause::RestartAnnounced, Reach::Answers),
-        (
-            State::Critical,
-            Cause::ReachedFrom(Arc::default()),
-            Reach::Answers,
-        ),
+        (State::Critical, Cause::ReachedFrom(Arc::default()), Reach::Answers),
         (State::Dead, Cause::Missed(3), Reach::Silent),
     ] {
         assert_eq!(Reach::of(state, &cause), reach, "{cause}");

@@ -4,41 +4,23 @@ use super::*;
 
 const SECOND: u64 = 1_000_000_000;
 
-const POLICY: SessionPolicy = SessionPolicy {
-    timeout: 15 * SECOND,
-    interval: 0,
-    critical_after: 2,
-};
+const POLICY: SessionPolicy =
+    SessionPolicy { timeout: 15 * SECOND, interval: 0, critical_after: 2 };
 
 fn silence(beat: Option<u64>, counted: u64) -> Silence {
-    Silence {
-        beat,
-        counted,
-        outage: false,
-        restarts: false,
-    }
+    Silence { beat, counted, outage: false, restarts: false }
 }
 
 #[test]
 fn configured_timeout_overrides_the_sender() {
-    let asks = SessionPolicy {
-        timeout: 0,
-        ..POLICY
-    };
+    let asks = SessionPolicy { timeout: 0, ..POLICY };
     assert_eq!(asks.limits(0).timeout, nanos(USUAL_TIMEOUT));
     assert_eq!(asks.limits(30_000).timeout, 30 * SECOND);
-    assert_eq!(
-        asks.limits(1).timeout,
-        SECOND / 10,
-        "nobody is looked at all the time"
-    );
+    assert_eq!(asks.limits(1).timeout, SECOND / 10, "nobody is looked at all the time");
     assert_eq!(asks.limits(u32::MAX).timeout, 7 * 86_400 * SECOND);
     assert_eq!(POLICY.limits(30_000).timeout, 15 * SECOND);
     assert_eq!(POLICY.limits(0).overdue, 10 * SECOND, "two beats of 5 s");
-    let slow = SessionPolicy {
-        interval: 14 * SECOND,
-        ..POLICY
-    };
+    let slow = SessionPolicy { interval: 14 * SECOND, ..POLICY };
     assert_eq!(slow.limits(0).overdue, 15 * SECOND, "no later than its end");
 }
 
@@ -48,10 +30,7 @@ fn missing_beats_are_critical_then_dead_until_the_next_beat() {
     let at = |before, age| judge(before, silence(Some(age), age), limits);
     assert_eq!(at(State::Pending, 0), (State::Up, Some(nanos(SETTLED))));
     assert_eq!(at(State::Up, 9 * SECOND), (State::Up, Some(SECOND)));
-    assert_eq!(
-        at(State::Up, 10 * SECOND),
-        (State::Critical, Some(nanos(RECHECK)))
-    );
+    assert_eq!(at(State::Up, 10 * SECOND), (State::Critical, Some(nanos(RECHECK))));
     assert_eq!(at(State::Critical, 15 * SECOND), (State::Dead, None));
     assert_eq!(at(State::Up, 16 * SECOND), (State::Dead, None));
     assert_eq!(at(State::Dead, SECOND).0, State::Up);
@@ -85,10 +64,7 @@ fn service_without_beats_is_dead_after_the_timeout() {
 #[test]
 fn beats_lost_in_an_outage_are_not_missed() {
     let limits = POLICY.limits(0);
-    let outage = Silence {
-        outage: true,
-        ..silence(Some(20 * SECOND), 20 * SECOND)
-    };
+    let outage = Silence { outage: true, ..silence(Some(20 * SECOND), 20 * SECOND) };
     assert_eq!(judge(State::Up, outage, limits).0, State::Unknown);
     assert_eq!(judge(State::Dead, outage, limits), (State::Dead, None));
     // It hears again: the last beat is as old as ever, but silence counts again.
@@ -100,30 +76,16 @@ fn beats_lost_in_an_outage_are_not_missed() {
     assert_eq!(judge(State::Up, again(SECOND), limits).0, State::Unknown);
     // After a short one there was no time to end in.
     let short = silence(Some(12 * SECOND), SECOND);
-    assert_eq!(
-        judge(State::Up, short, limits),
-        (State::Up, Some(9 * SECOND))
-    );
-    assert_eq!(
-        judge(State::Unknown, again(15 * SECOND), limits),
-        (State::Dead, None)
-    );
-    assert_eq!(
-        judge(State::Dead, again(SECOND), limits).0,
-        State::Dead,
-        "an outage raises nobody"
-    );
+    assert_eq!(judge(State::Up, short, limits), (State::Up, Some(9 * SECOND)));
+    assert_eq!(judge(State::Unknown, again(15 * SECOND), limits), (State::Dead, None));
+    assert_eq!(judge(State::Dead, again(SECOND), limits).0, State::Dead, "an outage raises nobody");
 }
 
 #[test]
 fn short_outage_hides_no_beat_of_a_job_that_is_not_due() {
     const HOUR: u64 = 3_600 * SECOND;
     let hidden_until = |[timeout, interval]: [u64; 2], outage, long| {
-        let policy = SessionPolicy {
-            timeout,
-            interval,
-            ..POLICY
-        };
+        let policy = SessionPolicy { timeout, interval, ..POLICY };
         let [last, outage, long] = [100, outage, long].map(|hour| Moment(hour * HOUR));
         policy.limits(0).hidden_until(last, outage, long).0 / HOUR
     };
@@ -143,18 +105,12 @@ fn short_outage_hides_no_beat_of_a_job_that_is_not_due() {
 fn announced_restart_is_critical_until_it_expires() {
     let mut plan = PlannedRestart::default();
     plan.announce(60_000, 7, Moment(100 * SECOND));
-    assert_eq!(
-        (plan.until(7), plan.until(8)),
-        (Moment(160 * SECOND), Moment(0))
-    );
+    assert_eq!((plan.until(7), plan.until(8)), (Moment(160 * SECOND), Moment(0)));
     assert!(plan.is_announced_by(7) && !plan.is_announced_by(8));
     let mut limits = POLICY.limits(0);
     limits.announced = 60 * SECOND;
     let at = |before, age| {
-        let silence = Silence {
-            restarts: true,
-            ..silence(Some(age), age)
-        };
+        let silence = Silence { restarts: true, ..silence(Some(age), age) };
         judge(before, silence, limits).0
     };
     for before in [State::Up, State::Critical, State::Dead] {
@@ -163,10 +119,7 @@ fn announced_restart_is_critical_until_it_expires() {
         assert_eq!(at(before, 60 * SECOND), State::Dead);
     }
     // An outage of the monitor in between does not prolong it.
-    let counted = |counted| Silence {
-        restarts: true,
-        ..silence(Some(60 * SECOND), counted)
-    };
+    let counted = |counted| Silence { restarts: true, ..silence(Some(60 * SECOND), counted) };
     let after_outage = |time| judge(State::Critical, counted(time), limits).0;
     assert_eq!(after_outage(15 * SECOND), State::Dead);
     assert_eq!(after_outage(14 * SECOND), State::Unknown);
@@ -179,10 +132,7 @@ fn announced_restart_is_critical_until_it_expires() {
     plan.forget(false, Moment(9 * SECOND));
     assert_eq!(plan.until(8), Moment(nanos(MAX_RESTART)));
     plan.forget(true, Moment(9 * SECOND));
-    assert_eq!(
-        (plan.until(7), plan.until(8)),
-        (Moment(160 * SECOND), Moment(0))
-    );
+    assert_eq!((plan.until(7), plan.until(8)), (Moment(160 * SECOND), Moment(0)));
 }
 
 #[test]
@@ -194,14 +144,8 @@ fn restarted_sender_is_accepted_and_a_replayed_one_is_not() {
     assert!(senders.admit(7, 101), "the service was started again");
     assert!(senders.admit(8, 1), "the host was restarted");
     senders.remember(8, 1);
-    assert!(
-        !senders.admit(7, 100),
-        "what was heard before the boot is not believed after it"
-    );
-    assert!(
-        senders.admit(7, 200),
-        "two hosts that take turns under one name"
-    );
+    assert!(!senders.admit(7, 100), "what was heard before the boot is not believed after it");
+    assert!(senders.admit(7, 200), "two hosts that take turns under one name");
     senders.remember(0, 9);
     assert!(senders.admit(0, 1), "who tells no boot is believed");
     senders.remember(9, (1 << 48) - 1);
@@ -235,15 +179,9 @@ struct PastSession {
 impl PastSession {
     /// Returns for how long the monitor has heard nothing although it could; `None` if it cannot hear now.
     fn heard_nothing(&self, now: u64) -> Option<u64> {
-        let is_deaf = self
-            .outages
-            .iter()
-            .any(|&[from, until]| (from..until).contains(&now));
+        let is_deaf = self.outages.iter().any(|&[from, until]| (from..until).contains(&now));
         let ended = self.outages.iter().map(|&[_, until]| until);
-        let last = ended
-            .chain(self.beats.iter().copied())
-            .filter(|&at| at <= now)
-            .max();
+        let last = ended.chain(self.beats.iter().copied()).filter(|&at| at <= now).max();
         (!is_deaf).then(|| now - last.unwrap_or(0))
     }
 
@@ -366,11 +304,7 @@ proptest! {
 /// Returns after how many seconds a service is dead that fell silent at 0, if its monitor restarts at these seconds.
 fn death_despite_restarts(restarts: impl Fn(u64) -> bool, is_age_known: bool) -> Option<u64> {
     const SECOND: u64 = 1_000_000_000;
-    let policy = SessionPolicy {
-        timeout: 8 * SECOND,
-        interval: 5 * SECOND,
-        critical_after: 2,
-    };
+    let policy = SessionPolicy { timeout: 8 * SECOND, interval: 5 * SECOND, critical_after: 2 };
     let (mut started, mut carried, mut saved) = (0, CarriedSilence::default(), None);
     (1..100).find(|&now| {
         let (counted, next) = carried.add_to(

@@ -94,9 +94,6 @@ mod tests {
             paths.set(host(number), Some(Routers::new()), Moment(number as u64));
         }
         assert_eq!(paths.0.len(), MAX_NETWORKS);
-        assert_eq!(
-            [1, 2].map(|number| paths.get(host(number)).is_some()),
-            [false, true]
-        );
+        assert_eq!([1, 2].map(|number| paths.get(host(number)).is_some()), [false, true]);
     }
 }

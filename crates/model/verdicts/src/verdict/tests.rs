@@ -6,10 +6,7 @@ const POLICY: Policy = Policy {
     critical_after: 2,
     dead_after: 3,
     up_after: 1,
-    overload: Overload {
-        cpu: 9000,
-        memory: u16::MAX,
-    },
+    overload: Overload { cpu: 9000, memory: u16::MAX },
 };
 
 fn run(outcomes: &[Outcome], policy: Policy) -> PingState {
@@ -17,9 +14,7 @@ fn run(outcomes: &[Outcome], policy: Policy) -> PingState {
 }
 
 fn from(ping_state: PingState, outcomes: &[Outcome], policy: Policy) -> PingState {
-    outcomes.iter().fold(ping_state, |ping_state, &outcome| {
-        ping_state.after(outcome, policy)
-    })
+    outcomes.iter().fold(ping_state, |ping_state, &outcome| ping_state.after(outcome, policy))
 }
 
 /// Each row: what happened, in order, and the verdict at the end.
@@ -54,17 +49,11 @@ fn documented_table_holds() {
         (&[Missed, Missed, Missed, Late, Late], State::Overloaded),
         (&[Missed, Missed, Missed, Late, Missed, Late], State::Dead),
         (&[Late, Missed, Missed, Missed, Late], State::Dead),
-        (
-            &[Missed, Missed, Missed, Late, Late, Late],
-            State::Overloaded,
-        ),
+        (&[Missed, Missed, Missed, Late, Late, Late], State::Overloaded),
         (&[Missed, Missed, Missed, Good], State::Up),
         (&[Missed, Missed, Unsent, Unsent], State::Unknown),
         (&[Missed, Missed, Unsent, Unsent, Missed], State::Unknown),
-        (
-            &[Missed, Missed, Unsent, Unsent, Missed, Missed],
-            State::Critical,
-        ),
+        (&[Missed, Missed, Unsent, Unsent, Missed, Missed], State::Critical),
         (&[Missed, Missed, Missed, Unsent, Unsent], State::Dead),
         (&[Missed, Missed, Missed, Unsent, Unsent, Good], State::Up),
         (&[Good, Unsent, Unsent, Late], State::Unknown),
@@ -87,16 +76,10 @@ fn documented_table_holds() {
 
 #[test]
 fn recovery_requires_consecutive_good_pongs() {
-    let policy = Policy {
-        up_after: 3,
-        ..POLICY
-    };
+    let policy = Policy { up_after: 3, ..POLICY };
     let dead = run(&[Missed; 3], policy);
     assert_eq!(from(dead, &[Good, Good], policy).state, State::Dead);
-    assert_eq!(
-        from(dead, &[Good, Good, Missed, Good, Good], policy).state,
-        State::Dead
-    );
+    assert_eq!(from(dead, &[Good, Good, Missed, Good, Good], policy).state, State::Dead);
     assert_eq!(from(dead, &[Good, Good, Good], policy).state, State::Up);
     // It answers, but never three times in time.
     let slow = from(dead, &[Good, Late], policy);
@@ -107,10 +90,7 @@ fn recovery_requires_consecutive_good_pongs() {
 #[test]
 fn unsent_ping_makes_no_host_dead() {
     // A witness reached it, or its services beat.
-    let alive = PingState {
-        state: State::Critical,
-        ..run(&[Missed; 5], POLICY)
-    };
+    let alive = PingState { state: State::Critical, ..run(&[Missed; 5], POLICY) };
     assert_eq!(from(alive, &[Unsent], POLICY).state, State::Critical);
     assert_eq!(from(alive, &[Unsent; 2], POLICY).state, State::Unknown);
     assert_eq!(from(alive, &[Unsent, Missed], POLICY).state, State::Dead);
@@ -126,10 +106,7 @@ fn state_numbers_and_names_match_the_metric() {
 
 #[test]
 fn overload_is_load_above_the_threshold() {
-    let overload = Overload {
-        cpu: 9000,
-        memory: 9550,
-    };
+    let overload = Overload { cpu: 9000, memory: 9550 };
     let health = |cpu: u32, memory: u32| cpu << 16 | memory;
     assert!(!overload.shows(health(9000, 9550)));
     assert!(overload.shows(health(9001, 0)));
@@ -164,10 +141,7 @@ fn replay(history: &[Outcome], policy: Policy) -> Vec<State> {
         let slow = since_good.filter(|&at| is_slow(at)).count();
         // The last one that changed the verdict to dead was missed.
         let answered = in_a_row(&|at| history[at] != Missed, true);
-        let unsent = in_a_row(
-            &|at| history[at] == Unsent && before(at) != State::Dead,
-            false,
-        );
+        let unsent = in_a_row(&|at| history[at] == Unsent && before(at) != State::Dead, false);
 
         let is_dead = before(end - 1) == State::Dead;
         let critical_after = usize::from(policy.critical_after);

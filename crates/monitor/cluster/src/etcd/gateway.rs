@@ -145,9 +145,7 @@ impl Gateway {
                     is_own.then_some(&present["create_revision"])
                 };
                 let revision = revision.map(|revision| number(revision).context("no revision"));
-                Ok(EtcdAnswer::Created(
-                    revision.transpose()?.map(|number| number as u64),
-                ))
+                Ok(EtcdAnswer::Created(revision.transpose()?.map(|number| number as u64)))
             }
             EtcdQuestion::Renew(LeaseId(lease)) => {
                 let id = json!({"ID": lease.to_string()});

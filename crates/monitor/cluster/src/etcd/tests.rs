@@ -30,11 +30,7 @@ fn leader_acts_until_its_lease_may_have_ended() {
     let until = LEASE.saturating_sub(MARGIN).as_nanos() as u64;
     assert_eq!(term(&election, until - 1).unwrap().token, Some(7));
     let held = election.leadership(BootTime(0));
-    assert_eq!(
-        held.term(BootTime(until)),
-        None,
-        "asked later, after a stop"
-    );
+    assert_eq!(held.term(BootTime(until)), None, "asked later, after a stop");
     assert_eq!(election.leadership(BootTime(until)), Leadership::default());
 
     // No answer for a while, then one that says that the lease lives on: nobody else can have led.
@@ -71,8 +67,7 @@ impl Etcd {
     fn answer(&mut self, name: &str, question: EtcdQuestion, now: u64) -> EtcdAnswer {
         self.leases.retain(|_, end| now < *end);
         let leases = &self.leases;
-        self.leader
-            .take_if(|(_, lease)| !leases.contains_key(lease));
+        self.leader.take_if(|(_, lease)| !leases.contains_key(lease));
         let end = now + LEASE.as_nanos() as u64;
         match question {
             EtcdQuestion::Leader => {

@@ -24,12 +24,7 @@ pub struct SentNumbers {
 impl SentNumbers {
     /// Begins after `start`.
     pub fn new(start: u64) -> Self {
-        Self {
-            start,
-            last: start,
-            rounds: [start; ROUNDS],
-            tests: BTreeMap::new(),
-        }
+        Self { start, last: start, rounds: [start; ROUNDS], tests: BTreeMap::new() }
     }
 
     /// Returns the last number that was used.

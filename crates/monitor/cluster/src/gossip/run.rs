@@ -24,12 +24,7 @@ pub struct Run {
 impl Run {
     /// Returns what stands for any run of a monitor at an address.
     pub fn unknown(name: u64, address: SocketAddr) -> Self {
-        Self {
-            name,
-            since: 0,
-            has_left: false,
-            address,
-        }
+        Self { name, since: 0, has_left: false, address }
     }
 }
 

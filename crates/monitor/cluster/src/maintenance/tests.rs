@@ -47,10 +47,7 @@ fn later_decision_reaches_every_monitor_once() {
     }
     assert!(told.news(&one, now).is_empty());
     assert_eq!(told.news(&one, now + CLOCK_INTERVAL).len(), 1);
-    one.set_hold(Hold {
-        at: 1,
-        is_held: true,
-    });
+    one.set_hold(Hold { at: 1, is_held: true });
     assert!(!one.hold().is_held, "somebody has decided later");
     assert!(hear(b"\xfe{}", &other, now).unwrap().is_err());
     assert!(hear(b"\0", &other, now).is_none());
@@ -64,10 +61,7 @@ fn heard(
     let decision = OperatorDecision::Maintenance(window);
     let message = json_message::encode(MAINTENANCE, &MaintenanceMessage { decision, clock });
     let maintenance = Maintenance::default();
-    (
-        hear(&message, &maintenance, now).unwrap().unwrap(),
-        maintenance,
-    )
+    (hear(&message, &maintenance, now).unwrap().unwrap(), maintenance)
 }
 
 #[test]
@@ -91,11 +85,7 @@ fn older_versions_understand_and_are_understood() {
     let old = json_message::encode(MAINTENANCE, &window(now));
     assert_eq!(hear(&old, &maintenance, now).unwrap().unwrap(), None);
     let news = AnnouncedMaintenance::default().news(&maintenance, now);
-    let read = |at: usize| {
-        json_message::decode(MAINTENANCE, &news[at])
-            .unwrap()
-            .unwrap()
-    };
+    let read = |at: usize| json_message::decode(MAINTENANCE, &news[at]).unwrap().unwrap();
     assert!(matches!(read(0), OperatorDecision::Maintenance(read) if read == window(now)));
     assert!(matches!(read(1), OperatorDecision::Actions(hold) if hold == Hold::default()));
 }
@@ -121,11 +111,7 @@ fn long_list_fits_into_messages_and_shrinks_everywhere() {
     };
     let listed = || -> usize {
         let windows = other.current();
-        assert!(
-            windows
-                .iter()
-                .all(|window| window.until == MaintenanceWindow::never())
-        );
+        assert!(windows.iter().all(|window| window.until == MaintenanceWindow::never()));
         let lists = windows.iter().filter_map(|window| window.list.as_ref());
         lists.map(|list| list.keys.len()).sum()
     };

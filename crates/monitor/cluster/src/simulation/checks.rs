@@ -98,11 +98,7 @@ impl ClusterWorld {
         let is_shared = self.rules.observers < self.rules.monitors;
         let is_wrong = reaching.iter().filter(is_heard).count() > 0
             || !is_shared && reaching.len() > self.monitors.len() / 2;
-        assert!(
-            !is_wrong,
-            "{}",
-            self.report(monitor, host, &format!("{reaching:?} reach it"))
-        );
+        assert!(!is_wrong, "{}", self.report(monitor, host, &format!("{reaching:?} reach it")));
     }
 
     /// Checks that every death is found and every host observed, by each monitor that has heard the same majority for long.
@@ -120,39 +116,22 @@ impl ClusterWorld {
                 continue;
             }
             for host in (0..HOSTS).filter(|&host| is_long(self.history.configured[host])) {
-                let observing = heard
-                    .iter()
-                    .filter(|&&other| self.monitors[other].observes(host));
+                let observing = heard.iter().filter(|&&other| self.monitors[other].observes(host));
                 let needed = heard.len().min(self.rules.observers.into());
                 let what = "is observed by too few";
-                assert!(
-                    observing.count() >= needed,
-                    "{}",
-                    self.report(monitor, host, what)
-                );
+                assert!(observing.count() >= needed, "{}", self.report(monitor, host, what));
                 let verdict = self.monitors[monitor].verdicts[host];
                 let is_found = verdict.is_none_or(|state| state == State::Dead);
                 let is_gone = is_long(self.history.gone[host]);
-                assert!(
-                    !is_gone || is_found,
-                    "{}",
-                    self.report(monitor, host, "is gone")
-                );
+                assert!(!is_gone || is_found, "{}", self.report(monitor, host, "is gone"));
             }
         }
     }
 
     fn report(&self, monitor: usize, host: usize, what: &str) -> String {
-        let verdicts: Vec<_> = self
-            .monitors
-            .iter()
-            .map(|monitor| monitor.verdicts[host])
-            .collect();
-        let shares: Vec<_> = self
-            .monitors
-            .iter()
-            .map(|monitor| monitor.agreement.wanted_share())
-            .collect();
+        let verdicts: Vec<_> = self.monitors.iter().map(|monitor| monitor.verdicts[host]).collect();
+        let shares: Vec<_> =
+            self.monitors.iter().map(|monitor| monitor.agreement.wanted_share()).collect();
         format!(
             "seed {}, {:?}, {} ms: to monitor {monitor}, host {host}: {what}; verdicts {verdicts:?}\n{shares:?}\n{}",
             self.seed, self.rules, self.now, self.history.text

@@ -49,9 +49,7 @@ impl ClusterWorld {
             stream.told = now;
             let last = stream.messages.back().map_or(0, |(at, _)| *at);
             let message = broadcast.next(to).encode();
-            stream
-                .messages
-                .push_back((last.max(now + latency), message));
+            stream.messages.push_back((last.max(now + latency), message));
         }
         if !runs_to {
             return;
@@ -70,9 +68,7 @@ impl ClusterWorld {
             self.review(to, &changed);
         }
         for ballot in ballots {
-            let changed = self.monitors[to]
-                .agreement
-                .receive(from, ballot, Moment(now * MS));
+            let changed = self.monitors[to].agreement.receive(from, ballot, Moment(now * MS));
             self.review(to, &changed);
         }
     }

@@ -9,9 +9,8 @@ fn cluster_finds_every_death_and_reports_no_false_one() {
     let seeds: u64 = number("HEARTPROBE_SEEDS").unwrap_or(25);
     for (monitors, observers) in [(3, 3), (5, 5), (3, 1), (3, 2), (5, 3)] {
         let seeds = first..first + seeds;
-        let deaths: u64 = seeds
-            .map(|seed| ClusterWorld::new(seed, monitors, observers).run())
-            .sum();
+        let deaths: u64 =
+            seeds.map(|seed| ClusterWorld::new(seed, monitors, observers).run()).sum();
         assert!(deaths > 0, "nobody ever died");
     }
 }
@@ -40,10 +39,7 @@ fn dead_host_stays_dead_while_its_observers_restart() {
                 }
             }
             for host in 0..HOSTS {
-                let observing = world
-                    .monitors
-                    .iter()
-                    .filter(|monitor| monitor.observes(host));
+                let observing = world.monitors.iter().filter(|monitor| monitor.observes(host));
                 assert_eq!(observing.count(), usize::from(observers), "host {host}");
             }
         }

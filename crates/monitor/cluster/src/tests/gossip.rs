@@ -77,9 +77,7 @@ impl GossipWorld {
     /// Starts a node. It knows the first addresses of all nodes.
     fn start(&mut self, node: usize) {
         let count = self.nodes.len();
-        let others: Vec<u64> = (0..count as u64)
-            .filter(|&other| other != node as u64)
-            .collect();
+        let others: Vec<u64> = (0..count as u64).filter(|&other| other != node as u64).collect();
         // Some clocks are set back now and then.
         let clock = 1_000_000_000 + self.now * 1_000 - self.draw(2) * self.draw(900_000_000);
         let seed = self.draw(u64::MAX);
@@ -170,8 +168,7 @@ impl GossipWorld {
             if self.draw(100) != 0 {
                 let arrival = self.now + self.draw(LATENCY);
                 self.drawn += 1;
-                self.wire
-                    .insert((arrival, self.drawn), (source, to, message));
+                self.wire.insert((arrival, self.drawn), (source, to, message));
             }
         }
     }
@@ -188,8 +185,7 @@ impl GossipWorld {
             let index = self.draw(self.recorded.len() as u64) as usize;
             let (_, to, message) = self.recorded[index].clone();
             let stranger = SocketAddr::from(([198, 51, 100, 1], 4864));
-            self.wire
-                .insert((self.now, u64::MAX), (stranger, to, message));
+            self.wire.insert((self.now, u64::MAX), (stranger, to, message));
         }
         let later = self.wire.split_off(&(self.now + 1, 0));
         let arrived = std::mem::replace(&mut self.wire, later);
@@ -197,9 +193,7 @@ impl GossipWorld {
             let Some(receiver) = self.find(to) else {
                 continue;
             };
-            let reaches = self
-                .find(source)
-                .is_none_or(|sender| self.paths[sender][receiver]);
+            let reaches = self.find(source).is_none_or(|sender| self.paths[sender][receiver]);
             let node = &mut self.nodes[receiver];
             if !reaches {
                 continue;
@@ -238,12 +232,7 @@ impl GossipWorld {
             let Some(gossip) = &node.gossip else {
                 continue;
             };
-            for (other, of) in self
-                .nodes
-                .iter()
-                .enumerate()
-                .filter(|(other, _)| *other != number)
-            {
+            for (other, of) in self.nodes.iter().enumerate().filter(|(other, _)| *other != number) {
                 let presence = gossip.presence(other as u64);
                 let is_right = match of.gossip {
                     Some(_) => {

@@ -17,10 +17,7 @@ async fn votes_count_after_unknown_messages() {
         member.port = others.local_addr().unwrap().port();
     }
     (own.members[0].port, own.listen) = (free.port(), Some(free));
-    let later = Membership {
-        own: 1,
-        ..own.clone()
-    };
+    let later = Membership { own: 1, ..own.clone() };
     let names = ["mon-0", "mon-1", "mon-2"].map(Arc::from);
     let metrics = ClusterMetrics::new(&Arc::default(), &names, 0);
     let (heard, mut ballots) = mpsc::unbounded_channel();
@@ -34,17 +31,8 @@ async fn votes_count_after_unknown_messages() {
 
     let mut stream = connect(&later, 0, None).await.unwrap();
     let ballot = Ballot::default().encode();
-    for message in [
-        &b"\xf0"[..],
-        b"\xfc{}",
-        b"\xfe{\"new\": 1}",
-        b"\xff\x09",
-        &ballot,
-    ] {
+    for message in [&b"\xf0"[..], b"\xfc{}", b"\xfe{\"new\": 1}", b"\xff\x09", &ballot] {
         stream.send(message).await.unwrap();
     }
-    assert_eq!(
-        timeout(Duration::from_secs(20), ballots.recv()).await,
-        Ok(Some(1))
-    );
+    assert_eq!(timeout(Duration::from_secs(20), ballots.recv()).await, Ok(Some(1)));
 }

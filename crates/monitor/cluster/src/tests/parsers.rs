@@ -15,10 +15,7 @@ const SECOND: u64 = 1_000_000_000;
 /// Changes to a message: bytes at these places, and where it ends.
 fn changes() -> impl Strategy<Value = (Vec<(prop::sample::Index, u8)>, prop::sample::Index)> {
     let change = (any::<prop::sample::Index>(), any::<u8>());
-    (
-        prop::collection::vec(change, 0..4),
-        any::<prop::sample::Index>(),
-    )
+    (prop::collection::vec(change, 0..4), any::<prop::sample::Index>())
 }
 
 /// Two monitors that know each other, and where they are.

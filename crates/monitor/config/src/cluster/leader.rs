@@ -33,14 +33,9 @@ pub fn read(field: &Field<'_>) -> Option<LeaderChoice> {
         ..ClientOptions::default()
     };
     if defaults.tls != TlsOptions::default() {
-        field
-            .key("tls_config")
-            .forbid("move ca_file, cert_file and key_file into it");
+        field.key("tls_config").forbid("move ca_file, cert_file and key_file into it");
     }
-    let password = keys
-        .password_file
-        .secret()
-        .map(|text| Password(text.into()));
+    let password = keys.password_file.secret().map(|text| Password(text.into()));
     Some(LeaderChoice::Etcd(Box::new(EtcdOptions {
         servers: read_servers(&keys.etcd, field),
         prefix: keys.prefix.text().unwrap_or(PREFIX).into(),
@@ -54,8 +49,5 @@ fn read_servers(field: &Field<'_>, leader: &Field<'_>) -> Vec<Uri> {
         let what = "missing; write the URLs of its servers, such as [http://192.0.2.1:2379]";
         field.at(leader.place).report(what);
     }
-    field
-        .unnumbered_items()
-        .filter_map(|item| item.parse(parse_url))
-        .collect()
+    field.unnumbered_items().filter_map(|item| item.parse(parse_url)).collect()
 }

@@ -24,10 +24,7 @@ pub(super) fn probe(field: &Field<'_>) -> Option<Probe> {
 }
 
 /// Reads `off` as `Some(None)`, and any other value with `read`.
-#[expect(
-    clippy::option_option,
-    reason = "the outer option tells whether the key is set"
-)]
+#[expect(clippy::option_option, reason = "the outer option tells whether the key is set")]
 pub(crate) fn or_off<T>(field: &Field<'_>, read: fn(&Field<'_>) -> Option<T>) -> Option<Option<T>> {
     match field.value()? {
         Value::Text(text) if matches!(&**text, "off" | "false") => Some(None),

@@ -84,11 +84,7 @@ impl<'a> ListReader<'a> {
             trial,
             items: 0,
             listing: Listing::default(),
-            sets: previous
-                .iter()
-                .flat_map(|old| old.label_sets())
-                .cloned()
-                .collect(),
+            sets: previous.iter().flat_map(|old| old.label_sets()).cloned().collect(),
             texts: HashSet::default(),
             names: HashMap::default(),
             service_hosts: HashMap::default(),
@@ -106,9 +102,8 @@ impl<'a> ListReader<'a> {
         let (targets_path, labels_path) = (path.key("targets"), path.key("labels"));
         let has_rules = !self.trial.rules.relabel.is_empty();
         let shared = (!has_rules).then(|| self.label_set(&labels, &labels_path));
-        let virtual_host = labels
-            .iter()
-            .find(|label| label.name == VIRTUAL_HOST && !label.value.is_empty());
+        let virtual_host =
+            labels.iter().find(|label| label.name == VIRTUAL_HOST && !label.value.is_empty());
         for (index, node) in targets.iter().enumerate() {
             if self.refusal.is_some() {
                 return;
@@ -149,10 +144,8 @@ impl<'a> ListReader<'a> {
         self.listing.shrink_to_fit();
         self.file.clone_into(&mut self.listing.file);
         self.listing.size = self.trial.budget.used();
-        self.listing.skipped = Skipped {
-            count: self.skipped.len(),
-            reasons: self.skipped.into_errors().0,
-        };
+        self.listing.skipped =
+            Skipped { count: self.skipped.len(), reasons: self.skipped.into_errors().0 };
         Some(self.listing)
     }
 
@@ -165,9 +158,7 @@ impl<'a> ListReader<'a> {
         labels_path: &Path<'_>,
     ) -> Option<(ListedTarget<'static>, LabelSet)> {
         let place = target.place;
-        let labels = labels
-            .iter()
-            .map(|label| (label.name.into(), label.value.into()));
+        let labels = labels.iter().map(|label| (label.name.into(), label.value.into()));
         let mut labels: Labels = labels.collect();
         labels.insert(self.origin.0.into(), self.origin.1.clone());
         labels.insert(ADDRESS.into(), target.text.into());
@@ -183,8 +174,7 @@ impl<'a> ListReader<'a> {
             }
         }
         let Some(address) = labels.remove(ADDRESS) else {
-            self.skipped
-                .add(place, path, "relabel_configs leave no __address__");
+            self.skipped.add(place, path, "relabel_configs leave no __address__");
             return None;
         };
         let name = labels.remove(NAME).unwrap_or_default();
@@ -201,13 +191,8 @@ impl<'a> ListReader<'a> {
                 .filter(|host| !host.is_empty())
                 .map(|host| host.clone().into()),
         };
-        let labels = labels
-            .iter()
-            .map(|(name, value)| Label { name, value, place });
-        Some((
-            target,
-            self.label_set(&labels.collect::<Vec<_>>(), labels_path),
-        ))
+        let labels = labels.iter().map(|(name, value)| Label { name, value, place });
+        Some((target, self.label_set(&labels.collect::<Vec<_>>(), labels_path)))
     }
 
     /// Returns the valid labels, without those that Prometheus uses internally or that are empty.
@@ -269,12 +254,7 @@ impl<'a> ListReader<'a> {
     ) -> Result<(), ItemError> {
         self.trial.all.clear();
         // Numbering the labels of a large list takes time, and only overrides can make them invalid.
-        let labels = self
-            .trial
-            .rules
-            .overrides
-            .match_labels()
-            .then(|| labels.clone());
+        let labels = self.trial.rules.overrides.match_labels().then(|| labels.clone());
         self.trial.add_listed(target, labels.unwrap_or_default())?;
         let (Some(_), Some(tried)) = (&target.name, self.trial.all.pop()) else {
             return Ok(());
@@ -302,13 +282,10 @@ impl<'a> ListReader<'a> {
         }
         let endpoint = (tried.host, tried.port);
         let virtual_host = target.virtual_host.as_deref().map(Box::from);
-        let first = self
-            .names
-            .entry((name.clone(), endpoint))
-            .or_insert_with(|| NamedTarget {
-                text: (*target.text).into(),
-                virtual_host: virtual_host.clone(),
-            });
+        let first = self.names.entry((name.clone(), endpoint)).or_insert_with(|| NamedTarget {
+            text: (*target.text).into(),
+            virtual_host: virtual_host.clone(),
+        });
         if first.virtual_host == virtual_host {
             return Ok(());
         }
@@ -342,10 +319,7 @@ fn split_item<'a>(
     let path = path.key("labels");
     let labels = get(entries, "labels").filter(|node| has_value(node));
     let labels = labels.and_then(|node| named_values(node, &path, labels::EXAMPLE, problems));
-    let labels = labels
-        .unwrap_or_default()
-        .iter()
-        .filter(|entry| has_value(&entry.node));
+    let labels = labels.unwrap_or_default().iter().filter(|entry| has_value(&entry.node));
     let labels = labels.filter_map(|entry| {
         Some(Label {
             name: &entry.key,

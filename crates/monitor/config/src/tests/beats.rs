@@ -37,10 +37,7 @@ groups:
             ("pg".to_owned(), timeout, second),
         ]
     };
-    assert_eq!(
-        services(&config),
-        [of_group(10 * second), vec![], of_group(20 * second)]
-    );
+    assert_eq!(services(&config), [of_group(10 * second), vec![], of_group(20 * second)]);
     assert_eq!((config.services(), config.beats), (6, Beats::default()));
 }
 
@@ -48,16 +45,12 @@ groups:
 fn beat_settings_are_read_or_refused() {
     let groups = "groups: [{name: a, targets: [192.0.2.1]}]";
     let config = read(&format!("services: {{port: 9, auto: true}}\n{groups}")).unwrap();
-    let expected = Beats {
-        port: 9,
-        adopt: 1000,
-    };
+    let expected = Beats { port: 9, adopt: 1000 };
     assert_eq!(config.beats, expected);
     let config = read(&format!("services: {{auto_most: 5}}\n{groups}")).unwrap();
     assert_eq!(config.beats.adopt, 0);
-    let said = says(&format!(
-        "services: {{port: 70000, auto: yes, auto_most: 0, prot: 1}}\n{groups}"
-    ));
+    let said =
+        says(&format!("services: {{port: 70000, auto: yes, auto_most: 0, prot: 1}}\n{groups}"));
     for part in [
         "hp.yml:1:18: services.port: invalid port 70000: expected 1 to 65535",
         "hp.yml:1:31: services.auto: unknown value \"yes\"",
@@ -99,9 +92,7 @@ fn too_many_services_are_refused_early() {
     let services = services.join(", ");
     let group = |n| format!("- {{name: g{n}, targets: [10.0.0.0/18]}}\n");
     let groups = (0..100).map(group).collect::<Vec<_>>().concat();
-    let said = says(&format!(
-        "defaults: {{services: [{services}]}}\ngroups:\n{groups}"
-    ));
+    let said = says(&format!("defaults: {{services: [{services}]}}\ngroups:\n{groups}"));
     assert!(
         said.contains("hp.yml:3:24: groups[0].targets[0]: 10.0.0.0/18 exceeds the limit of 1048576 services per monitor"),
         "{said}"
@@ -134,10 +125,7 @@ fn names_of_unpinged_targets_are_not_resolved() {
 ",
     )
     .unwrap();
-    let names: Vec<_> = config
-        .names(&config.targets)
-        .map(|(name, _)| name)
-        .collect();
+    let names: Vec<_> = config.names(&config.targets).map(|(name, _)| name).collect();
     assert_eq!(names, ["web.example.org"]);
     let pinged: Vec<_> = config.classes.iter().map(|class| class.pinged).collect();
     assert_eq!(pinged, [false, true]);

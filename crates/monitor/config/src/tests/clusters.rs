@@ -38,10 +38,7 @@ fn clusters_are_read_or_refused() {
         let monitors = monitors.collect::<Vec<_>>().join(", ");
         let cluster =
             format!("{{monitors: {{{monitors}}}, keys: {{current: cluster-key}}{observers}}}");
-        let membership = load(&cluster)?
-            .cluster
-            .unwrap()
-            .membership(Some("m-2".into()));
+        let membership = load(&cluster)?.cluster.unwrap().membership(Some("m-2".into()));
         Ok::<_, String>(membership.unwrap().rules)
     };
     let observers = |written| of_five(written).map(|rules| rules.observers);

@@ -40,10 +40,7 @@ fn configuration_lists_and_keys_are_read_in_every_form() {
         assert!(config.keys[0] == key, "{form}");
         let lists = config.read_lists(false).unwrap();
         config.add(&lists);
-        assert_eq!(
-            labels(config),
-            ["192.0.2.1:7", "192.0.2.2:7", "192.0.2.3:7"]
-        );
+        assert_eq!(labels(config), ["192.0.2.1:7", "192.0.2.2:7", "192.0.2.3:7"]);
     }
 }
 
@@ -62,8 +59,5 @@ fn password_loses_only_its_byte_order_mark_and_line_end() {
 #[test]
 fn endless_key_file_is_refused() {
     let said = keys::read(path::Path::new("/dev/zero")).err().unwrap();
-    assert_eq!(
-        said.to_string(),
-        "cannot read the key file /dev/zero: it is larger than 1 MiB"
-    );
+    assert_eq!(said.to_string(), "cannot read the key file /dev/zero: it is larger than 1 MiB");
 }

@@ -30,9 +30,8 @@ pub(super) fn fleet_after(mut config: Config, holders: NameHolders<'_>) -> Resul
     let mut listed = Vec::new();
     for source in &config.sources {
         for file in source.files().unwrap() {
-            let listing = source
-                .read(&file, &source.text(&file))
-                .map_err(|errors| errors.to_string())?;
+            let listing =
+                source.read(&file, &source.text(&file)).map_err(|errors| errors.to_string())?;
             listed.push((source.clone(), Arc::new(listing)));
         }
     }
@@ -47,9 +46,7 @@ pub(super) fn fleet_after(mut config: Config, holders: NameHolders<'_>) -> Resul
 pub(super) fn targets(fleet: &Fleet) -> Vec<String> {
     let targets = fleet.iter().map(|(_, target)| {
         let labels = fleet.labels_of(target).iter();
-        let labels: Vec<_> = labels
-            .map(|(name, value)| format!("{name}={value} "))
-            .collect();
+        let labels: Vec<_> = labels.map(|(name, value)| format!("{name}={value} ")).collect();
         let interval = fleet.class_of(target).interval.as_secs();
         format!("{} {}{interval}", target.label(), labels.concat())
     });
@@ -77,10 +74,7 @@ fn target_files_have_the_format_of_prometheus() {
             ("c.yml", "- targets: [192.0.2.99]"),
         ],
     );
-    let intervals = config
-        .sources
-        .iter()
-        .map(|source| source.refresh_interval.as_secs());
+    let intervals = config.sources.iter().map(|source| source.refresh_interval.as_secs());
     assert_eq!(intervals.collect::<Vec<_>>(), [300, 60]);
     let fleet = fleet(config).unwrap();
     assert_eq!(
@@ -129,10 +123,7 @@ fn host_with_services_keeps_its_name_when_it_is_listed_at_two_addresses() {
     let (_folder, mut config) = folder(
         "services: [sql], relabel_configs: [{target_label: target, replacement: db}], \
          file_sd_configs: [{files: ['t/*.yml']}]",
-        &[
-            ("a.yml", "- targets: [192.0.2.1]"),
-            ("b.yml", "- targets: ['2001:db8::1']"),
-        ],
+        &[("a.yml", "- targets: [192.0.2.1]"), ("b.yml", "- targets: ['2001:db8::1']")],
     );
     let lists = config.read_lists(false).unwrap();
     let said = config.find_duplicate_names(&lists).concat();
@@ -165,11 +156,7 @@ fn host_with_the_name_of_another_one_is_reported() {
         "DIR/t/c.yml: duplicate name db1: it is also that of 192.0.2.1, so 192.0.2.3 is not probed"
     );
     config.add(&lists);
-    let names: Vec<_> = config
-        .targets
-        .iter()
-        .map(|target| target.show().to_string())
-        .collect();
+    let names: Vec<_> = config.targets.iter().map(|target| target.show().to_string()).collect();
     assert_eq!(names, ["db1", "db2@192.0.2.2", "db2.@192.0.2.4"]);
 }
 
@@ -190,20 +177,15 @@ fn overrides_match_names_that_files_give() {
 fn ports_in_files_are_ignored_by_icmp() {
     let (_folder, config) = folder(
         "probe: icmp, file_sd_configs: [{files: [t/a.yml]}]",
-        &[(
-            "a.yml",
-            "- targets: ['192.0.2.1:9100', '192.0.2.1:9256', 'web-2:9100']",
-        )],
+        &[("a.yml", "- targets: ['192.0.2.1:9100', '192.0.2.1:9256', 'web-2:9100']")],
     );
     assert_eq!(targets(&fleet(config).unwrap()), ["192.0.2.1 5", "web-2 5"]);
 }
 
 #[test]
 fn million_targets_in_files_are_reported_in_sum() {
-    let (_folder, config) = folder(
-        "file_sd_configs: [{files: [t/a.yml]}]",
-        &[("a.yml", "- targets: [10.0.0.0/15]")],
-    );
+    let (_folder, config) =
+        folder("file_sd_configs: [{files: [t/a.yml]}]", &[("a.yml", "- targets: [10.0.0.0/15]")]);
     assert_eq!(config.detail(), Detail::All);
     assert_eq!(fleet(config).unwrap().detail, Detail::Exceptions);
 }
@@ -211,14 +193,8 @@ fn million_targets_in_files_are_reported_in_sum() {
 #[test]
 fn file_errors_name_their_place() {
     for (text, said) in [
-        (
-            "",
-            "DIR/t/a.yml: empty; a file without targets holds an empty list: []",
-        ),
-        (
-            "targets: []",
-            "DIR/t/a.yml:1:1: expected a list: [..], found a mapping",
-        ),
+        ("", "DIR/t/a.yml: empty; a file without targets holds an empty list: []"),
+        ("targets: []", "DIR/t/a.yml:1:1: expected a list: [..], found a mapping"),
         (
             "- target: []\n- targets: [224.0.0.9, 'a b', x: 1]\n  labels: {dc: ams, 1x: x}",
             "DIR/t/a.yml:1:3: [0].target: unknown key; did you mean targets?\n\
@@ -247,18 +223,12 @@ fn file_errors_name_their_place() {
 fn only_files_named_yaml_can_have_yaml() {
     for (text, said) in [
         ("- targets: [192.0.2.1]", "1:2: not JSON: invalid number"),
-        (
-            "[{\"targets\": [\"192.0.2.1\"],\n}]",
-            "2:1: not JSON: key must be a string",
-        ),
+        ("[{\"targets\": [\"192.0.2.1\"],\n}]", "2:1: not JSON: key must be a string"),
         (
             r#"[{"targets": [], "labels": {"slot": 7}}]"#,
             "1:37: [0].labels.slot: expected a single value, found a number or a boolean; put it in quotes",
         ),
-        (
-            "null",
-            "1:1: expected a list; a file without targets holds an empty one: []",
-        ),
+        ("null", "1:1: expected a list; a file without targets holds an empty one: []"),
         (
             r#"[null, {}, {"targets": null}]"#,
             "1:2: [0]: no targets; write targets: [..], or remove this item\n\
@@ -268,10 +238,8 @@ fn only_files_named_yaml_can_have_yaml() {
         ("[]", ""),
         (r#"[{"targets": [], "labels": {"slot": null}}]"#, ""),
     ] {
-        let (folder, config) = folder(
-            "file_sd_configs: [{files: [t/a.json]}]",
-            &[("a.json", text)],
-        );
+        let (folder, config) =
+            folder("file_sd_configs: [{files: [t/a.json]}]", &[("a.json", text)]);
         let found = fleet(config).err().unwrap_or_default();
         let place = format!("{}/t/a.json:", folder.path().display());
         assert_eq!(found.replace(&place, ""), said, "{text}");
@@ -332,33 +300,15 @@ fn patterns_that_prometheus_refuses_are_refused() {
 fn rules_that_prometheus_accepts_work() {
     for (rule, expected) in [
         ("{target_label: a, replacement: null}", "b={y}"),
-        (
-            "{source_labels: [a, a], separator: , target_label: b}",
-            "a=x.1 b=x.1x.1",
-        ),
-        (
-            "{source_labels: [c], regex: ~, action: keep}",
-            "a=x.1 b={y}",
-        ),
-        (
-            "{action: labeldrop, regex: a, source_labels: , target_label: , modulus: 0}",
-            "b={y}",
-        ),
-        (
-            r"{source_labels: [a], regex: '\Qx.\E(1)', target_label: a}",
-            "a=1 b={y}",
-        ),
-        (
-            "{source_labels: [b], regex: '{(.*)}', target_label: b}",
-            "a=x.1 b=y",
-        ),
+        ("{source_labels: [a, a], separator: , target_label: b}", "a=x.1 b=x.1x.1"),
+        ("{source_labels: [c], regex: ~, action: keep}", "a=x.1 b={y}"),
+        ("{action: labeldrop, regex: a, source_labels: , target_label: , modulus: 0}", "b={y}"),
+        (r"{source_labels: [a], regex: '\Qx.\E(1)', target_label: a}", "a=1 b={y}"),
+        ("{source_labels: [b], regex: '{(.*)}', target_label: b}", "a=x.1 b=y"),
     ] {
         let (_folder, config) = folder(
             &format!("relabel_configs: [{rule}], file_sd_configs: [{{files: [t/a.yml]}}]"),
-            &[(
-                "a.yml",
-                "- {targets: [192.0.2.1], labels: {a: x.1, b: '{y}'}}",
-            )],
+            &[("a.yml", "- {targets: [192.0.2.1], labels: {a: x.1, b: '{y}'}}")],
         );
         let found = targets(&fleet(config).unwrap());
         assert_eq!(found, [format!("192.0.2.1 {expected} 5")], "{rule}");

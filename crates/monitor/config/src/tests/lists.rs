@@ -25,31 +25,13 @@ const NAMED: &str = "relabel_configs: [{source_labels: [__name], target_label: t
 #[test]
 fn invalid_entry_is_skipped_and_named() {
     for (item, reason) in [
-        (
-            json!({"targets": ["patch panel"]}),
-            "[1].targets[0]: invalid host name \"patch panel\"",
-        ),
+        (json!({"targets": ["patch panel"]}), "[1].targets[0]: invalid host name \"patch panel\""),
         (json!({"targets": [""]}), "[1].targets[0]: "),
-        (
-            json!({"targets": ["192.0.2.4/24"]}),
-            "192.0.2.4/24 has host bits set",
-        ),
-        (
-            json!({"targets": ["2001:db8::/64"]}),
-            "and a monitor takes 1048576",
-        ),
-        (
-            json!({"targets": [null]}),
-            "[1].targets[0]: expected a single value",
-        ),
-        (
-            json!({"targets": ["x".repeat(100_000)]}),
-            "at most 253 in total",
-        ),
-        (
-            json!({"targets": "192.0.2.4"}),
-            "[1].targets: expected a list",
-        ),
+        (json!({"targets": ["192.0.2.4/24"]}), "192.0.2.4/24 has host bits set"),
+        (json!({"targets": ["2001:db8::/64"]}), "and a monitor takes 1048576"),
+        (json!({"targets": [null]}), "[1].targets[0]: expected a single value"),
+        (json!({"targets": ["x".repeat(100_000)]}), "at most 253 in total"),
+        (json!({"targets": "192.0.2.4"}), "[1].targets: expected a list"),
         (json!({"targets": null}), "[1]: no targets"),
         (json!({"hosts": ["192.0.2.4"]}), "[1].hosts: unknown key"),
         (json!("192.0.2.4"), "[1]: expected KEY: VALUE"),
@@ -61,10 +43,7 @@ fn invalid_entry_is_skipped_and_named() {
             assert_eq!(skipped.len(), 1, "{skipped:?}");
             let said = &skipped[0];
             let has_place = said.starts_with(&format!("{name}:1:"));
-            assert!(
-                has_place && said.contains(reason) && said.len() < 3000,
-                "{said}"
-            );
+            assert!(has_place && said.contains(reason) && said.len() < 3000, "{said}");
         }
     }
 }
@@ -136,11 +115,7 @@ fn list_with_only_invalid_targets_is_an_error() {
 
 #[test]
 fn list_with_a_syntax_error_has_no_partial_result() {
-    for end in [
-        "- targets: [192.0.2.2",
-        "---\n- targets: [192.0.2.2]",
-        "x: y",
-    ] {
+    for end in ["- targets: [192.0.2.2", "---\n- targets: [192.0.2.2]", "x: y"] {
         let said = listed("", "a.yml", &format!("- targets: [192.0.2.1]\n{end}"));
         assert_eq!(said.unwrap_err().lines().count(), 1, "{end}");
     }
@@ -160,14 +135,9 @@ fn comments_aliases_and_empty_labels_are_valid_yaml() {
     list += "- labels:\n  targets: [db]\n";
     let (targets, skipped) = listed("", "a.yml", &list).unwrap();
     assert_eq!((targets.len(), skipped.len()), (22_002, 0));
-    assert_eq!(
-        targets[21_999..],
-        ["a10999 dc=ams 5", "b10999 dc=ams 5", "db 5"]
-    );
-    read(&format!(
-        "groups:\n{comments}- name: a\n  labels:\n  targets:\n{comments}  - web"
-    ))
-    .unwrap();
+    assert_eq!(targets[21_999..], ["a10999 dc=ams 5", "b10999 dc=ams 5", "db 5"]);
+    read(&format!("groups:\n{comments}- name: a\n  labels:\n  targets:\n{comments}  - web"))
+        .unwrap();
 }
 
 #[test]
@@ -192,10 +162,7 @@ fn rules_that_multiply_labels_are_refused() {
     ] {
         let list = "- {targets: [web], labels: {a: x}}";
         let said = listed(&format!("relabel_configs: [{rules}]"), "a.yml", list).unwrap_err();
-        assert!(
-            said.starts_with("a.yml:1:14: [0].targets[0]: relabel_configs["),
-            "{said}"
-        );
+        assert!(said.starts_with("a.yml:1:14: [0].targets[0]: relabel_configs["), "{said}");
         assert!(said.contains("larger than 65536 bytes"), "{said}");
     }
 }
@@ -205,17 +172,11 @@ fn large_list_with_labels_is_read_and_shares_their_texts() {
     const COUNT: usize = 1 << 18;
     let item = |n: usize| {
         let address = format!("10.{}.{}.{}", n >> 16, (n >> 8) & 255, n & 255);
-        let labels = format!(
-            r#""dc":"a","rack":"r{}","os":"b","env":"c","serial":"{n}""#,
-            n / 40
-        );
+        let labels = format!(r#""dc":"a","rack":"r{}","os":"b","env":"c","serial":"{n}""#, n / 40);
         format!(r#"{{"targets":["{address}"],"labels":{{{labels}}}}}"#)
     };
     let list = format!("[{}]", (0..COUNT).map(item).collect::<Vec<_>>().join(","));
-    let (_folder, config) = folder(
-        "file_sd_configs: [{files: [t/a.json]}]",
-        &[("a.json", &list)],
-    );
+    let (_folder, config) = folder("file_sd_configs: [{files: [t/a.json]}]", &[("a.json", &list)]);
     let fleet = fleet(config).unwrap();
     assert_eq!((fleet.len(), fleet.labels.len()), (COUNT, COUNT));
     let [first, last] = [0, COUNT - 1].map(|set| &fleet.labels[set][0].1);

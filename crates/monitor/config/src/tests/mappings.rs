@@ -17,18 +17,13 @@ fn mapping_gives_a_target_name_and_labels() {
   - 192.0.2.2",
     )
     .unwrap();
-    let names: Vec<_> = config
-        .names(&config.targets)
-        .map(|(name, _)| name.to_owned())
-        .collect();
+    let names: Vec<_> = config.names(&config.targets).map(|(name, _)| name.to_owned()).collect();
     assert_eq!(names, ["db-7.example.org", "db-8.example.org"]);
     let fleet =
         config.take_fleet(|name| (name == "db-7.example.org").then_some([192, 0, 2, 7].into()));
     let targets = fleet.iter().map(|(_, target)| {
         let labels = fleet.labels_of(target).iter();
-        let labels: Vec<_> = labels
-            .map(|(name, value)| format!(" {name}={value}"))
-            .collect();
+        let labels: Vec<_> = labels.map(|(name, value)| format!(" {name}={value}")).collect();
         let address = target.address.map_or("?".into(), |at| at.to_string());
         format!("{} {address}{}", target.label(), labels.concat())
     });

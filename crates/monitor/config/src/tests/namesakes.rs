@@ -18,17 +18,12 @@ fn gateways(addresses: &str, old: &Fleet) -> Fleet {
          relabel_configs: [{target_label: target, replacement: gw}]",
         &[("a.yml", &format!("- targets: [{addresses}]"))],
     );
-    let holders = NameHolders {
-        saved: &[],
-        fleet: Some(old),
-    };
+    let holders = NameHolders { saved: &[], fleet: Some(old) };
     fleet_after(config, holders).unwrap().succeed(old, &[])
 }
 
 fn labels(fleet: &Fleet, targets: impl Iterator<Item = TargetIndex>) -> Vec<String> {
-    targets
-        .map(|index| fleet.target(index).unwrap().label().to_string())
-        .collect()
+    targets.map(|index| fleet.target(index).unwrap().label().to_string()).collect()
 }
 
 fn parents(fleet: &Fleet) -> Vec<String> {
@@ -39,13 +34,8 @@ fn parents(fleet: &Fleet) -> Vec<String> {
 fn selected(fleet: &Fleet, selector: &str) -> Vec<String> {
     let selector = LabelMatchers::try_from(selector.to_owned()).unwrap();
     let found = TargetSearch::new(fleet).find(&selector);
-    let matching = fleet
-        .iter()
-        .filter(|(_, target)| selector.matches_target(fleet, target));
-    assert!(
-        matching.map(|(index, _)| index.0).eq(found.iter()),
-        "{selector}"
-    );
+    let matching = fleet.iter().filter(|(_, target)| selector.matches_target(fleet, target));
+    assert!(matching.map(|(index, _)| index.0).eq(found.iter()), "{selector}");
     labels(fleet, found.iter().map(TargetIndex))
 }
 
@@ -68,9 +58,7 @@ fn plain_name_means_the_first_listed_host() {
 #[test]
 fn override_applies_to_all_namesakes() {
     let fleet = gateways("192.0.2.9, 192.0.2.1", &Fleet::default());
-    let intervals = fleet
-        .iter()
-        .map(|(_, target)| fleet.class_of(target).interval.as_secs());
+    let intervals = fleet.iter().map(|(_, target)| fleet.class_of(target).interval.as_secs());
     assert_eq!(intervals.collect::<Vec<_>>(), [5, 7, 7]);
 }
 
@@ -99,13 +87,8 @@ fn host_with_or_without_services_keeps_its_name_across_restarts() {
                 ),
                 &[("a.yml", &format!("- targets: [{addresses}]"))],
             );
-            let holders = NameHolders {
-                saved: &saved,
-                fleet: None,
-            };
-            let fleet = fleet_after(config, holders)
-                .unwrap()
-                .succeed(&Fleet::default(), &[]);
+            let holders = NameHolders { saved: &saved, fleet: None };
+            let fleet = fleet_after(config, holders).unwrap().succeed(&Fleet::default(), &[]);
             let holder = fleet.target(fleet.named("gw")[0]).unwrap();
             assert_eq!(holder.endpoint(), "192.0.2.9", "{services} {addresses}");
             saved = fleet.name_holders();
@@ -126,11 +109,9 @@ fn full_name_still_works_when_the_namesake_has_left() {
 fn stored_key_follows_its_host_when_a_namesake_comes_or_leaves() {
     let one = gateways("192.0.2.9", &Fleet::default());
     let two = gateways("192.0.2.9, 192.0.2.1", &one);
-    for (old, name, new, expected) in [
-        (&one, "gw", &two, &[FIRST][..]),
-        (&two, FIRST, &one, &["gw"]),
-        (&two, SECOND, &one, &[]),
-    ] {
+    for (old, name, new, expected) in
+        [(&one, "gw", &two, &[FIRST][..]), (&two, FIRST, &one, &["gw"]), (&two, SECOND, &one, &[])]
+    {
         let key = old.key_of(old.target(old.named(name)[0]).unwrap());
         let found = TargetSearch::new(new).with_keys(&[key]);
         assert_eq!(labels(new, found.iter().map(TargetIndex)), expected);

@@ -37,16 +37,9 @@ fn item(&(_, host, is_odd, rack): &Line) -> serde_json::Value {
 
 fn lists(sources: &[Arc<TargetSource>], lines: &[Line]) -> Lists {
     let list = |file: usize| {
-        let items: Vec<_> = lines
-            .iter()
-            .filter(|line| line.0 == file)
-            .map(item)
-            .collect();
+        let items: Vec<_> = lines.iter().filter(|line| line.0 == file).map(item).collect();
         let (source, name) = (&sources[file / 2], format!("{file}.json"));
-        let listing = source.read(
-            name.as_ref(),
-            &Ok(serde_json::to_vec(&items).unwrap().into()),
-        );
+        let listing = source.read(name.as_ref(), &Ok(serde_json::to_vec(&items).unwrap().into()));
         (!items.is_empty()).then(|| (source.clone(), Arc::new(listing.unwrap())))
     };
     (0..3).filter_map(list).collect()
@@ -55,13 +48,7 @@ fn lists(sources: &[Arc<TargetSource>], lines: &[Line]) -> Lists {
 /// Returns all that a reader can learn about a number.
 fn describe(fleet: &Fleet, number: u32) -> Option<impl PartialEq + std::fmt::Debug> {
     let target = fleet.target(TargetIndex(number))?;
-    let Target {
-        name,
-        address,
-        origin,
-        class,
-        ..
-    } = target;
+    let Target { name, address, origin, class, .. } = target;
     assert_eq!(fleet.find(&fleet.id_of(target)), Some(TargetIndex(number)));
     let settings = (fleet.class_of(target), fleet.parents(*class));
     Some((name, address, origin, settings, fleet.labels_of(target)))
@@ -74,15 +61,7 @@ fn patched_fleet_equals_rebuilt_fleet() {
     let resolve = |name: &str| name.len().is_multiple_of(2).then(|| [192, 0, 2, 1].into());
     let rebuild = |old: &Fleet, lists: &Lists| {
         let mut fleet = configured.clone();
-        add_listed(
-            &mut fleet,
-            lists,
-            None,
-            None,
-            NameHolders::default(),
-            resolve,
-        )
-        .unwrap();
+        add_listed(&mut fleet, lists, None, None, NameHolders::default(), resolve).unwrap();
         fleet.succeed(old, &[])
     };
     let line = || (0..3_usize, 1..40_u8, any::<bool>(), 0..4_u8);
@@ -106,12 +85,7 @@ fn patched_fleet_equals_rebuilt_fleet() {
                 let now = lists(&config.sources, &lines);
                 let rebuilt = rebuild(&old, &now);
                 let patched = patch_listed(&old, [&before, &now], None, None, resolve);
-                if patched.is_some() {
-                    &patches
-                } else {
-                    &rebuilds
-                }
-                .update(|count| count + 1);
+                if patched.is_some() { &patches } else { &rebuilds }.update(|count| count + 1);
                 let new = patched.unwrap_or_else(|| rebuilt.clone());
                 prop_assert_eq!(&new.services, &rebuilt.services);
                 prop_assert_eq!(new.targets.len(), rebuilt.targets.len());
@@ -127,31 +101,17 @@ fn patched_fleet_equals_rebuilt_fleet() {
             Ok(())
         });
     result.unwrap();
-    assert!(
-        patches > rebuilds && rebuilds.get() > 0,
-        "{patches:?} {rebuilds:?}"
-    );
+    assert!(patches > rebuilds && rebuilds.get() > 0, "{patches:?} {rebuilds:?}");
 }
 
 #[test]
 fn one_replaced_host_changes_two_numbers() {
     let mut config = read(CONFIG).unwrap();
     let [before, now] = [7, 11].map(|host| {
-        lists(
-            &config.sources,
-            &[(0, 3, false, 3), (0, host, false, 3), (0, 15, false, 3)],
-        )
+        lists(&config.sources, &[(0, 3, false, 3), (0, host, false, 3), (0, 15, false, 3)])
     });
     let mut old = config.take_fleet(|_| None);
-    add_listed(
-        &mut old,
-        &before,
-        None,
-        None,
-        NameHolders::default(),
-        |_| None,
-    )
-    .unwrap();
+    add_listed(&mut old, &before, None, None, NameHolders::default(), |_| None).unwrap();
     let old = old.succeed(&Fleet::default(), &[]);
     let new = patch_listed(&old, [&before, &now], None, None, |_| None).unwrap();
     let expected = [old.named("10.0.0.7"), new.named("10.0.0.11")].concat();

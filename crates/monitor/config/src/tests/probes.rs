@@ -10,9 +10,7 @@ fn group(keys: &str) -> String {
 
 #[test]
 fn tcp_probes_the_port_of_the_target_or_of_its_group() {
-    let config = read(&group(
-        "probe: tcp, port: 22, targets: [192.0.2.1, 'a.example:5432']",
-    ));
+    let config = read(&group("probe: tcp, port: 22, targets: [192.0.2.1, 'a.example:5432']"));
     assert_eq!(labels(config.unwrap()), ["192.0.2.1:22", "a.example:5432"]);
 }
 
@@ -81,24 +79,12 @@ fn groups_take_their_own_address_of_a_name() {
   - {name: a, targets: [a.example]}
   - {name: b, targets: [a.example], address_family: ipv6}
   - {name: c, targets: [a.example], source_address: '2001:db8::9'}";
-    let both = HostAddresses {
-        usual: [192, 0, 2, 1].into(),
-        other: "2001:db8::1".parse().ok(),
-    };
-    let fleet = read(text)
-        .unwrap()
-        .take_fleet(|_| None)
-        .at_addresses(|_| Some(both));
-    let families = fleet
-        .iter()
-        .map(|(_, target)| AddressFamily::of(target.address.unwrap().ip()));
+    let both = HostAddresses { usual: [192, 0, 2, 1].into(), other: "2001:db8::1".parse().ok() };
+    let fleet = read(text).unwrap().take_fleet(|_| None).at_addresses(|_| Some(both));
+    let families = fleet.iter().map(|(_, target)| AddressFamily::of(target.address.unwrap().ip()));
     assert_eq!(
         families.collect::<Vec<_>>(),
-        [
-            AddressFamily::Ipv4,
-            AddressFamily::Ipv6,
-            AddressFamily::Ipv6
-        ]
+        [AddressFamily::Ipv4, AddressFamily::Ipv6, AddressFamily::Ipv6]
     );
 }
 
@@ -109,31 +95,19 @@ fn mistakes_say_what_to_do() {
             "probe: tcp, targets: [a.example]",
             "targets[0]: a.example has no port, which probe: tcp needs",
         ),
-        (
-            "probe: tls, targets: [a.example]",
-            "a.example has no port, which probe: tls needs",
-        ),
-        (
-            "probe: tls, targets: ['https://a.example/']",
-            "write only the host",
-        ),
+        ("probe: tls, targets: [a.example]", "a.example has no port, which probe: tls needs"),
+        ("probe: tls, targets: ['https://a.example/']", "write only the host"),
         (
             "probe: http, tls_config: {insecure_skip_verify: true}",
             "tls_config: has no effect without probe: tls; for HTTPS, write it under http",
         ),
-        (
-            "probe: tcp, port: 22, mtu: 1500",
-            "mtu: needs probe: heartprobe or icmp",
-        ),
+        ("probe: tcp, port: 22, mtu: 1500", "mtu: needs probe: heartprobe or icmp"),
         (
             "probe: tcp, targets: ['http://a.example/']",
             "write only the host: \"a.example\", or probe: http",
         ),
         ("http: {path: /}", "http: has no effect without probe: http"),
-        (
-            "probe: http, http: {path: healthz}",
-            "http.path: a path begins with a slash",
-        ),
+        ("probe: http, http: {path: healthz}", "http.path: a path begins with a slash"),
         (
             "probe: http, http: {valid_status_codes: [200, 20]}",
             "http.valid_status_codes[1]: invalid status \"20\": expected a code such as 401",
@@ -154,10 +128,7 @@ fn mistakes_say_what_to_do() {
             "probe: http, http: {bearer_token: a, headers: {authorization: b}}",
             "Authorization is set twice",
         ),
-        (
-            "probe: http, targets: [a.example, 'http://a.example/']",
-            "targets[1]: duplicate target",
-        ),
+        ("probe: http, targets: [a.example, 'http://a.example/']", "targets[1]: duplicate target"),
         (
             "probe: http, targets: [{address: a.example, host: b.test}, {address: a.example, host: b.test}]",
             "targets[1]: duplicate target b.test@a.example:80",
@@ -166,26 +137,11 @@ fn mistakes_say_what_to_do() {
             "probe: http, targets: [{address: a.example, host: \"b.test\\r\\nA\"}]",
             "targets[0]: invalid host",
         ),
-        (
-            "targets: [{address: a.example, host: b.test}]",
-            "host has no effect without probe: http",
-        ),
-        (
-            "address_family: ipv6, targets: [192.0.2.1]",
-            "192.0.2.1 is not an IPv6 address",
-        ),
-        (
-            "address_family: ipv6, source_address: 192.0.2.9",
-            "is not of the address_family",
-        ),
-        (
-            "source_address: eth0",
-            "source_address: invalid address \"eth0\"",
-        ),
-        (
-            "source_interface: a/b",
-            "source_interface: invalid interface name",
-        ),
+        ("targets: [{address: a.example, host: b.test}]", "host has no effect without probe: http"),
+        ("address_family: ipv6, targets: [192.0.2.1]", "192.0.2.1 is not an IPv6 address"),
+        ("address_family: ipv6, source_address: 192.0.2.9", "is not of the address_family"),
+        ("source_address: eth0", "source_address: invalid address \"eth0\""),
+        ("source_interface: a/b", "source_interface: invalid interface name"),
         ("dscp: 64", "dscp: 64 is out of range: expected 0 to 63"),
     ] {
         let errors = says(&group(keys));
@@ -197,18 +153,13 @@ fn mistakes_say_what_to_do() {
 fn only_connections_may_take_a_minute() {
     let with = |probe| {
         let times = "interval: 1m, timeout: 1m, late_after: 30s";
-        group(&format!(
-            "probe: {probe}, {times}, targets: ['192.0.2.1:443']"
-        ))
+        group(&format!("probe: {probe}, {times}, targets: ['192.0.2.1:443']"))
     };
     for probe in ["tcp", "tls", "http"] {
         assert_eq!(read(&with(probe)).unwrap().classes[0].timeout.as_secs(), 60);
     }
     for probe in ["heartprobe", "stamp"] {
         let error = says(&with(probe));
-        assert!(
-            error.contains("timeout 1m needs probe: tcp, tls or http"),
-            "{error}"
-        );
+        assert!(error.contains("timeout 1m needs probe: tcp, tls or http"), "{error}");
     }
 }

@@ -63,17 +63,12 @@ fn counts_are_read_or_refused() {
 #[test]
 fn overload_thresholds_are_read_or_refused() {
     let overload = |text: &str| {
-        let config = read(&format!(
-            "groups: [{{name: a, {text}, targets: [192.0.2.1]}}]"
-        ));
+        let config = read(&format!("groups: [{{name: a, {text}, targets: [192.0.2.1]}}]"));
         let Overload { cpu, memory } = config.unwrap().classes[0].policy.overload;
         (cpu, memory)
     };
     assert_eq!(overload("port: 1"), (u16::MAX, u16::MAX));
-    assert_eq!(
-        overload("overload_cpu: 90%, overload_memory: 95.5%"),
-        (9_000, 9_550)
-    );
+    assert_eq!(overload("overload_cpu: 90%, overload_memory: 95.5%"), (9_000, 9_550));
     assert_eq!(
         says(
             "defaults: {overload_cpu: 90, overload_memory: 101%}\ngroups: [{name: a, overload_cpu: -1%, targets: []}]"
@@ -148,24 +143,13 @@ fn settings_of_loss_and_mtu_are_read() {
     .unwrap();
     let [a, b] = [0, 1].map(|at| &config.classes[config.targets[at].class.get()]);
     assert_eq!(
-        (
-            a.retries,
-            a.loss.threshold,
-            a.loss.recovery,
-            a.mtu,
-            a.history
-        ),
+        (a.retries, a.loss.threshold, a.loss.recovery, a.mtu, a.history),
         (false, 30, 10, Some(9_000), Some(true))
     );
     assert_eq!((b.retries, b.mtu, b.history), (true, None, None));
     let slow = config.incidents.slow;
     assert_eq!(
-        (
-            config.incidents.loss_threshold,
-            slow.factor,
-            slow.margin.as_secs(),
-            slow.after.as_secs()
-        ),
+        (config.incidents.loss_threshold, slow.factor, slow.margin.as_secs(), slow.after.as_secs()),
         (4.0, 1.5, 0, 60)
     );
 }
@@ -173,31 +157,14 @@ fn settings_of_loss_and_mtu_are_read() {
 #[test]
 fn wrong_settings_of_loss_and_mtu_are_refused() {
     for (top, group, expected) in [
-        (
-            "",
-            "loss_recovery: 20%",
-            "loss_recovery 20% is above loss_threshold 10%",
-        ),
+        ("", "loss_recovery: 20%", "loss_recovery 20% is above loss_threshold 10%"),
         ("", "loss_threshold: 0.1", "expected 1% to 100%"),
         ("", "mtu: 70000", "expected 576 to 9216"),
-        (
-            "",
-            "probe: stamp, mtu: 1500",
-            "needs probe: heartprobe or icmp",
-        ),
-        (
-            "incidents: {slow_factor: NaN}\n",
-            "mtu: off",
-            "expected 1.1 to 1000",
-        ),
+        ("", "probe: stamp, mtu: 1500", "needs probe: heartprobe or icmp"),
+        ("incidents: {slow_factor: NaN}\n", "mtu: off", "expected 1.1 to 1000"),
     ] {
-        let said = says(&format!(
-            "{top}groups: [{{name: a, {group}, targets: [192.0.2.1]}}]"
-        ));
-        assert!(
-            said.contains(expected) && said.lines().count() == 1,
-            "{said}"
-        );
+        let said = says(&format!("{top}groups: [{{name: a, {group}, targets: [192.0.2.1]}}]"));
+        assert!(said.contains(expected) && said.lines().count() == 1, "{said}");
     }
 }
 
@@ -212,15 +179,8 @@ fn slow_rise_and_fractional_loss_threshold_are_read() {
         let rise = settings.slow.rise.map(|rise| rise.as_millis());
         assert_eq!((rise, settings.loss_threshold), expected);
     }
-    for keys in [
-        "loss_threshold: 0.5",
-        "loss_threshold: NaN%",
-        "loss_threshold: 0%",
-    ] {
-        assert!(
-            says(&text(keys)).contains("expected 0.1% to 100%"),
-            "{keys}"
-        );
+    for keys in ["loss_threshold: 0.5", "loss_threshold: NaN%", "loss_threshold: 0%"] {
+        assert!(says(&text(keys)).contains("expected 0.1% to 100%"), "{keys}");
     }
     assert!(says(&text("slow_rise: 0s")).contains("incidents.slow_rise"));
 }

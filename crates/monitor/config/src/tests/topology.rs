@@ -11,22 +11,16 @@ use crate::{Config, parse};
 fn read(text: &str) -> Result<Config, String> {
     let mut problems = Problems::new("t.yml".as_ref());
     let config = parse(text.as_bytes(), ".".as_ref(), &[], &mut problems);
-    problems
-        .into_result(config)
-        .map_err(|errors| errors.to_string())
+    problems.into_result(config).map_err(|errors| errors.to_string())
 }
 
 /// Returns each target with its parents and its interval.
 fn describe(text: &str) -> Vec<String> {
-    let fleet = read(text)
-        .unwrap()
-        .take_fleet(|_| None)
-        .succeed(&Fleet::default(), &[]);
+    let fleet = read(text).unwrap().take_fleet(|_| None).succeed(&Fleet::default(), &[]);
     let targets = fleet.iter().map(|(_, target)| {
         let parents = fleet.parents(target.class).iter().map(|parent| {
-            parent.map_or("?".to_owned(), |parent| {
-                fleet.target(parent).unwrap().label().to_string()
-            })
+            parent
+                .map_or("?".to_owned(), |parent| fleet.target(parent).unwrap().label().to_string())
         });
         format!(
             "{} [{}] {:?}",
@@ -55,13 +49,7 @@ groups:
 ";
     assert_eq!(
         describe(config),
-        [
-            "tor-r/1 [] 5s",
-            "core [] 5s",
-            "a [tor-r/1 core] 5s",
-            "b [?] 2s",
-            "c [?] 3s"
-        ]
+        ["tor-r/1 [] 5s", "core [] 5s", "a [tor-r/1 core] 5s", "b [?] 2s", "c [?] 3s"]
     );
 }
 
@@ -86,18 +74,11 @@ fn settings_of_incidents_are_read() {
         incidents: {resolve_after: 1m, max_open: 7, severities: [{groups: [lab], kinds: [down], severity: info}]}}";
     let settings = read(text).unwrap().incidents;
     assert_eq!(
-        (
-            &settings.topology[1][..],
-            settings.resolve_after,
-            settings.max_open
-        ),
+        (&settings.topology[1][..], settings.resolve_after, settings.max_open),
         ("rack", Duration::from_mins(1), 7)
     );
     assert_eq!(
-        (
-            &settings.severities[0].kinds[..],
-            settings.severities[0].severity
-        ),
+        (&settings.severities[0].kinds[..], settings.severities[0].severity),
         (&[IncidentKind::Down][..], Severity::Info)
     );
 }

@@ -5,16 +5,12 @@ use super::*;
 #[test]
 fn engine_and_xdp_are_read_or_refused() {
     let groups = "groups: [{name: a, targets: []}]";
-    let config = read(&format!(
-        "engine: socket\nxdp: off\ninterfaces: [eth0, eth1]\n{groups}"
-    ))
-    .unwrap();
+    let config =
+        read(&format!("engine: socket\nxdp: off\ninterfaces: [eth0, eth1]\n{groups}")).unwrap();
     assert_eq!(config.xdp, None);
     assert_eq!(config.interfaces.unwrap(), ["eth0", "eth1"]);
     assert_eq!(
-        says(&format!(
-            "engine: kernel\nxdp: natve\ninterfaces: [eth0, eth0, 'a b']\n{groups}"
-        )),
+        says(&format!("engine: kernel\nxdp: natve\ninterfaces: [eth0, eth0, 'a b']\n{groups}")),
         "hp.yml:2:6: xdp: unknown value \"natve\"; did you mean native?\n\
          hp.yml:3:20: interfaces[1]: duplicate interface eth0\n\
          hp.yml:3:26: interfaces[2]: invalid interface name \"a b\"; ip link lists the interfaces"

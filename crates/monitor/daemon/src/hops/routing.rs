@@ -58,16 +58,12 @@ pub struct ChangedTargets<'a> {
 impl<'a> ChangedTargets<'a> {
     /// Returns the changed targets as they were.
     pub fn removed(self) -> impl Iterator<Item = &'a Target> {
-        self.targets
-            .iter()
-            .filter_map(move |&index| self.old.target(index))
+        self.targets.iter().filter_map(move |&index| self.old.target(index))
     }
 
     /// Returns the changed targets as they are.
     pub fn added(self) -> impl Iterator<Item = (TargetIndex, &'a Target)> {
-        self.targets
-            .iter()
-            .filter_map(move |&index| Some((index, self.new.target(index)?)))
+        self.targets.iter().filter_map(move |&index| Some((index, self.new.target(index)?)))
     }
 }
 
@@ -97,10 +93,7 @@ impl Routing {
             .classes
             .iter()
             .map(|class| Some(index(class.egress.interface.as_deref()?).unwrap_or_default()));
-        let mut routing = Self {
-            bound: bound.collect(),
-            ..Self::default()
-        };
+        let mut routing = Self { bound: bound.collect(), ..Self::default() };
         for (_, target) in fleet.iter() {
             routing.add(fleet, target, network);
         }
@@ -156,10 +149,7 @@ impl Routing {
 
     /// Returns the interfaces of the main table's paths in use, each once, in order.
     pub(crate) fn interfaces(&self, network: &Network) -> Vec<InterfaceIndex> {
-        let interfaces = self
-            .used
-            .keys()
-            .map(|&path| network.routes.path(path).interface);
+        let interfaces = self.used.keys().map(|&path| network.routes.path(path).interface);
         interfaces.collect::<BTreeSet<_>>().into_iter().collect()
     }
 
@@ -175,20 +165,14 @@ impl Routing {
     /// Returns the further interfaces that `source_interface` or a routing rule selects.
     pub(crate) fn other_interfaces(&self, network: &Network) -> Vec<InterfaceIndex> {
         let kinds = self.counts.keys();
-        let all: BTreeSet<_> = kinds
-            .filter_map(|kind| self.interface(kind, network))
-            .collect();
+        let all: BTreeSet<_> = kinds.filter_map(|kind| self.interface(kind, network)).collect();
         let main = self.interfaces(network);
-        all.into_iter()
-            .filter(|index| !main.contains(index))
-            .collect()
+        all.into_iter().filter(|index| !main.contains(index)).collect()
     }
 
     pub(super) fn kind(&self, target: &Target, network: &Network) -> TargetKind {
         let route = self.route(target, network);
-        let doubtful = target
-            .address
-            .filter(|_| !matches!(route, TargetRoute::Path(_)));
+        let doubtful = target.address.filter(|_| !matches!(route, TargetRoute::Path(_)));
         TargetKind {
             route,
             region: doubtful.and_then(|address| network.diversions.region(address.ip())),

@@ -9,12 +9,9 @@ const GATEWAY: &str = "198.18.0.2";
 const MACS: [[u8; 6]; 2] = [[2, 0, 0, 0, 1, 1], [2, 0, 0, 0, 1, 2]];
 
 fn fleet(targets: impl IntoIterator<Item = IpAddr>) -> Fleet {
-    let targets = targets.into_iter().map(|ip| {
-        Some(Target {
-            address: Some((ip, 4862).into()),
-            ..Target::default()
-        })
-    });
+    let targets = targets
+        .into_iter()
+        .map(|ip| Some(Target { address: Some((ip, 4862).into()), ..Target::default() }));
     Fleet::of_group("g", targets.collect())
 }
 
@@ -59,23 +56,14 @@ impl Box {
     fn new(room: u32) -> Self {
         let mut hops = Hops::new(room);
         hops.set_traffic_class(0xb8);
-        Self {
-            hops,
-            map: BTreeMap::new(),
-            rows: Vec::new(),
-            interfaces: Arc::default(),
-        }
+        Self { hops, map: BTreeMap::new(), rows: Vec::new(), interfaces: Arc::default() }
     }
 
     /// Assigns the next hops of a fleet. Paths through the interfaces in `elsewhere` have no source address.
     fn route(&mut self, network: &Network, fleet: &Fleet, elsewhere: &[u32]) -> usize {
         let routing = Routing::find(fleet, network);
         let sources = sources(network, &routing, elsewhere);
-        let inputs = HopInputs {
-            network,
-            routing: &routing,
-            sources: &sources,
-        };
+        let inputs = HopInputs { network, routing: &routing, sources: &sources };
         for times in 1.. {
             let assigned = self.hops.assign(fleet, inputs, |number, hop| {
                 self.map.insert(number, *hop);
@@ -96,11 +84,7 @@ impl Box {
     ) -> Option<Routing> {
         let sources = sources(network, &routing, &[]);
         let routing = routing.patch(change, network)?;
-        let inputs = HopInputs {
-            network,
-            routing: &routing,
-            sources: &sources,
-        };
+        let inputs = HopInputs { network, routing: &routing, sources: &sources };
         let assigned = self.hops.patch(change, inputs, |number, hop| {
             self.map.insert(number, *hop);
         })?;
@@ -111,8 +95,7 @@ impl Box {
     /// Writes the rows, and returns whether the assignment is final.
     fn apply(&mut self, assigned: HopAssignment) -> bool {
         for (target, number) in assigned.numbers {
-            self.rows
-                .resize(self.rows.len().max(target.get() + 1), HopIndex::default());
+            self.rows.resize(self.rows.len().max(target.get() + 1), HopIndex::default());
             self.rows[target.get()] = number;
         }
         self.interfaces = assigned.interfaces;
@@ -143,10 +126,7 @@ impl Box {
 
 #[test]
 fn hop_is_resolved_and_updated_in_place() {
-    let network = network(&[
-        ("0.0.0.0/0", 2, Some(GATEWAY)),
-        ("::/0", 2, Some("fe80::2")),
-    ]);
+    let network = network(&[("0.0.0.0/0", 2, Some(GATEWAY)), ("::/0", 2, Some("fe80::2"))]);
     let fleet = at(&["192.0.2.1", "192.0.2.2", "2001:db8:1::1"]);
     let mut this = Box::new(ROOM);
     this.route(&network, &fleet, &[]);
@@ -167,17 +147,9 @@ fn hop_is_resolved_and_updated_in_place() {
             reserved: 0,
         };
         assert_eq!((this.hop(1), this.hop(2)), (hop, Hop::default()));
-        assert_eq!(
-            this.update_neighbours(neighbour(2, GATEWAY, Some(mac))),
-            0,
-            "nothing new"
-        );
+        assert_eq!(this.update_neighbours(neighbour(2, GATEWAY, Some(mac))), 0, "nothing new");
     }
-    assert_eq!(
-        this.update_neighbours(neighbour(3, GATEWAY, Some(MACS[0]))),
-        0,
-        "elsewhere"
-    );
+    assert_eq!(this.update_neighbours(neighbour(3, GATEWAY, Some(MACS[0]))), 0, "elsewhere");
     assert_eq!(this.update_neighbours(neighbour(2, GATEWAY, None)), 1);
     assert_eq!(this.hop(0), Hop::default());
 
@@ -217,14 +189,8 @@ fn unsupported_routes_have_only_an_interface() {
         ("198.18.1.0/24", 3, None),
     ]);
     network.links[2].mtu = 91;
-    let fleet = at(&[
-        "127.0.0.1",
-        "198.18.0.7",
-        "198.19.0.7",
-        "198.19.0.8",
-        "198.18.1.7",
-        "192.0.2.1",
-    ]);
+    let fleet =
+        at(&["127.0.0.1", "198.18.0.7", "198.19.0.7", "198.19.0.8", "198.18.1.7", "192.0.2.1"]);
     let mut this = Box::new(ROOM);
     for (interface, address) in [(2, "198.18.0.7"), (3, "198.18.1.7"), (4, "198.19.0.7")] {
         this.update_neighbours(neighbour(interface, address, Some(MACS[0])));
@@ -249,15 +215,8 @@ fn without_a_kernel_engine_hops_have_only_an_interface() {
     let network = network(&[("0.0.0.0/0", 2, Some(GATEWAY)), ("198.18.0.0/15", 3, None)]);
     let mut this = Box::new(1);
     this.update_neighbours(neighbour(2, GATEWAY, Some(MACS[0])));
-    this.route(
-        &network,
-        &at(&["192.0.2.1", "198.18.0.7", "198.18.0.8"]),
-        &[],
-    );
-    assert_eq!(
-        (this.map.len(), &*this.rows),
-        (0, [1, 2, 2].map(HopIndex).as_slice())
-    );
+    this.route(&network, &at(&["192.0.2.1", "198.18.0.7", "198.18.0.8"]), &[]);
+    assert_eq!((this.map.len(), &*this.rows), (0, [1, 2, 2].map(HopIndex).as_slice()));
     assert_eq!(*this.interfaces, [0, 2, 3].map(InterfaceIndex));
 }
 
@@ -273,22 +232,14 @@ fn hop_number_is_reused_once_no_row_has_it() {
     assert_eq!(this.rows, [1, 2].map(HopIndex));
     let old = this.interfaces.clone();
     this.route(&after, &fleet, &[]);
-    assert_eq!(
-        this.rows,
-        [3, 4].map(HopIndex),
-        "rows still had the first two"
-    );
+    assert_eq!(this.rows, [3, 4].map(HopIndex), "rows still had the first two");
     assert_eq!(this.hop(0).macs[0], MACS[1]);
     assert_eq!(this.interfaces[1..3], old[1..3], "for pings that are out");
     this.route(&before, &fleet, &[]);
     let mut rows = this.rows.clone();
     rows.sort_unstable();
     assert_eq!(rows, [1, 2].map(HopIndex));
-    assert_eq!(
-        this.hop(0).macs[0],
-        MACS[0],
-        "what it meant before is forgotten"
-    );
+    assert_eq!(this.hop(0).macs[0], MACS[0], "what it meant before is forgotten");
     assert_eq!(this.hop(1), Hop::default());
 }
 
@@ -301,11 +252,7 @@ fn full_map_falls_back_to_interfaces_until_entries_are_free() {
     let given = |this: &Box| this.rows.iter().filter(|row| row.0 < ROOM).count();
     assert_eq!(given(&this), 99);
     assert!((0..120).all(|target| this.interface(target) == 2));
-    assert_eq!(
-        this.route(&here, &on(1), &[]),
-        2,
-        "once more, now that rows are free"
-    );
+    assert_eq!(this.route(&here, &on(1), &[]), 2, "once more, now that rows are free");
     assert_eq!(given(&this), 99);
     assert!((0..120).all(|target| this.interface(target) == 3));
 }
@@ -319,11 +266,7 @@ fn neighbours_in_use_are_checked_at_a_limited_rate() {
         this.update_neighbours(neighbour(2, &host.to_string(), Some(MACS[0])));
     }
     this.update_neighbours(neighbour(2, "198.18.0.200", Some(MACS[0])));
-    this.route(
-        &network,
-        &fleet(hosts().chain(["198.18.0.99".parse().unwrap()])),
-        &[],
-    );
+    this.route(&network, &fleet(hosts().chain(["198.18.0.99".parse().unwrap()])), &[]);
     let start = Instant::now();
     let checked = |this: &mut Box, at: Instant| {
         let mut checked = Vec::new();
@@ -380,17 +323,10 @@ fn next_hop_that_returns_with_another_number_follows_its_neighbour() {
 fn replaced_target_is_patched_unless_its_route_is_new() {
     let network = network(&[("198.18.0.0/24", 2, None), ("198.18.1.0/24", 3, None)]);
     for (address, is_patched) in [("198.18.0.9", true), ("198.18.1.9", false)] {
-        let (old, new) = (
-            &at(&["198.18.0.7", "198.18.0.8"]),
-            &at(&["198.18.0.7", address]),
-        );
+        let (old, new) = (&at(&["198.18.0.7", "198.18.0.8"]), &at(&["198.18.0.7", address]));
         let mut this = Box::new(ROOM);
         this.route(&network, old, &[]);
-        let change = ChangedTargets {
-            old,
-            new,
-            targets: &[TargetIndex(1)],
-        };
+        let change = ChangedTargets { old, new, targets: &[TargetIndex(1)] };
         let patched = this.patch(&network, Routing::find(old, &network), change);
         assert_eq!(patched.is_some(), is_patched);
     }

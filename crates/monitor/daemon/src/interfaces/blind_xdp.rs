@@ -43,10 +43,7 @@ pub(super) struct XdpWatch {
 impl XdpWatch {
     /// Adds a sample, and returns whether XDP is blind.
     pub(super) fn is_blind_after(&mut self, sample: XdpSample) -> bool {
-        let restarted = Self {
-            mtu: Some(sample.mtu),
-            ..Self::default()
-        };
+        let restarted = Self { mtu: Some(sample.mtu), ..Self::default() };
         // The first sample includes what TC has received, or XDP at the old MTU.
         if self.mtu != restarted.mtu {
             *self = restarted;
@@ -72,13 +69,7 @@ mod tests {
     use super::*;
 
     const fn sample(consumed: u64, socket_replies: u64) -> XdpSample {
-        XdpSample {
-            mtu: 1500,
-            consumed,
-            is_only_receiver: true,
-            socket_replies,
-            pings: 1_000,
-        }
+        XdpSample { mtu: 1500, consumed, is_only_receiver: true, socket_replies, pings: 1_000 }
     }
 
     /// Returns the index of the sample that shows XDP to be blind. The last one repeats.
@@ -103,25 +94,17 @@ mod tests {
     fn xdp_that_has_received_is_not_blind_until_the_mtu_changes() {
         let [mixed, only_ipsec] = [sample(1, 999), sample(0, 999)];
         assert_eq!(blind_at(&[mixed, mixed, only_ipsec]), None);
-        let jumbo = XdpSample {
-            mtu: 9000,
-            ..only_ipsec
-        };
+        let jumbo = XdpSample { mtu: 9000, ..only_ipsec };
         assert_eq!(blind_at(&[mixed, mixed, jumbo]), Some(5));
     }
 
     #[test]
     fn another_interface_does_not_hide_blind_xdp() {
-        let beside_another = |socket_replies| XdpSample {
-            is_only_receiver: false,
-            ..sample(5_000, socket_replies)
-        };
+        let beside_another =
+            |socket_replies| XdpSample { is_only_receiver: false, ..sample(5_000, socket_replies) };
         assert_eq!(blind_at(&[beside_another(900)]), Some(3));
         assert_eq!(blind_at(&[beside_another(300)]), None);
-        let overflowing = XdpSample {
-            pings: 400_000,
-            ..beside_another(50_000)
-        };
+        let overflowing = XdpSample { pings: 400_000, ..beside_another(50_000) };
         assert_eq!(blind_at(&[overflowing]), Some(3));
     }
 }

@@ -90,11 +90,8 @@ impl Receivers {
         let Some(kernel) = kernel else {
             return Vec::new();
         };
-        let mut now = FloodSample {
-            at: Instant::now(),
-            junk: kernel.junk(),
-            frames: HashMap::new(),
-        };
+        let mut now =
+            FloodSample { at: Instant::now(), junk: kernel.junk(), frames: HashMap::new() };
         let mut flooded = Vec::new();
         if let Some(before) = &self.last_sample {
             let seconds = (now.at - before.at).as_secs_f64();
@@ -196,10 +193,7 @@ impl Receivers {
         };
         let plan = choice::receive(hook, self.engine, demand);
         let obstacle = match plan.xdp {
-            Some(mode) => self
-                .attach_xdp(kernel, link, mode, senders, monitor)
-                .await
-                .err(),
+            Some(mode) => self.attach_xdp(kernel, link, mode, senders, monitor).await.err(),
             None => None,
         };
         let attached = match kernel.attached(link.index) {
@@ -244,9 +238,7 @@ impl Receivers {
         {
             return Err(failure.clone());
         }
-        let has_xdp = kernel
-            .attached(link.index)
-            .is_some_and(|at| at.receive != Hook::Tc);
+        let has_xdp = kernel.attached(link.index).is_some_and(|at| at.receive != Hook::Tc);
         if !has_xdp && mode != XdpMode::Generic {
             senders.release(link, monitor).await;
         }
@@ -257,8 +249,7 @@ impl Receivers {
             let refusal = (link.mtu, error.to_string());
             self.refusals.insert(link.index, refusal);
         } else if !matches!(error, AttachError::Loading) {
-            self.failures
-                .insert(link.index, (Instant::now(), error.to_string()));
+            self.failures.insert(link.index, (Instant::now(), error.to_string()));
         }
         Err(error.to_string())
     }

@@ -143,10 +143,7 @@ impl PlanInputs {
             self.capacity.check(&fleet).ok()?;
             vec![Stage::new(&self.current, fleet)]
         };
-        Some(Plan {
-            listed: Some(self.listed.clone()),
-            ..Plan::new(stages)
-        })
+        Some(Plan { listed: Some(self.listed.clone()), ..Plan::new(stages) })
     }
 
     /// Plans for what is configured and adopted, with what files list now. Lists that have become too large are no reason to refuse
@@ -176,18 +173,11 @@ impl PlanInputs {
         let share = self.share.as_deref();
         fleet = fleet.with_address_sets(self.names.all());
         fleet.unread = listed.unread.clone();
-        let holders = NameHolders {
-            saved: &self.saved_holders,
-            fleet: Some(self.current.whole()),
-        };
-        let problems = add_listed(
-            &mut fleet,
-            &listed.lists,
-            self.detail,
-            share,
-            holders,
-            |name| self.names.both(name),
-        )?;
+        let holders = NameHolders { saved: &self.saved_holders, fleet: Some(self.current.whole()) };
+        let problems =
+            add_listed(&mut fleet, &listed.lists, self.detail, share, holders, |name| {
+                self.names.both(name)
+            })?;
         let stages = if self.share.is_some() {
             let whole = fleet.succeed(self.current.whole(), adopted);
             self.take_part(Arc::new(whole), adopted.to_vec())?
@@ -198,9 +188,7 @@ impl PlanInputs {
         Ok(Plan {
             listed: Some(listed.clone()),
             list_problems: Some(
-                problems
-                    .map(|(list, what)| (id(&listed.lists[list]), what))
-                    .collect(),
+                problems.map(|(list, what)| (id(&listed.lists[list]), what)).collect(),
             ),
             ..Plan::new(stages)
         })
@@ -213,9 +201,7 @@ impl PlanInputs {
         mut adopted: Vec<Adopted>,
     ) -> anyhow::Result<Vec<Stage>> {
         let share = self.share.clone().context("no monitors share the fleet")?;
-        let fleet = whole
-            .take_part(share, &mut adopted)
-            .with_address_sets(self.names.all());
+        let fleet = whole.take_part(share, &mut adopted).with_address_sets(self.names.all());
         Ok(plan(&self.current, fleet, &adopted, self.capacity)?)
     }
 }
@@ -249,11 +235,6 @@ fn still_configured(config: &Config, listed: &Listed) -> Listed {
     let is_configured = |list: &&UnreadList| groups.contains(&*list.group);
     Listed {
         lists: listed.lists.iter().filter_map(find).collect(),
-        unread: listed
-            .unread
-            .iter()
-            .filter(is_configured)
-            .cloned()
-            .collect(),
+        unread: listed.unread.iter().filter(is_configured).cloned().collect(),
     }
 }

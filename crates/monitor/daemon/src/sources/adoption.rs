@@ -102,10 +102,7 @@ mod tests {
 
     #[test]
     fn adoption_stops_at_its_limit_and_when_the_table_is_full() {
-        let beats = |adopt| Beats {
-            adopt,
-            ..Beats::default()
-        };
+        let beats = |adopt| Beats { adopt, ..Beats::default() };
         let (unknown_services, mut adoption) = Adoption::new(beats(3));
         let report = |adoption: &mut Adoption, left: usize| {
             for host in 0..10 {
@@ -119,11 +116,7 @@ mod tests {
         assert_eq!(report(&mut adoption, 100), 3);
         let adopted = adoption.services().to_vec();
         adoption.set(adopted, beats(8));
-        assert_eq!(
-            report(&mut adoption, 2),
-            5,
-            "after a reload that allows more"
-        );
+        assert_eq!(report(&mut adoption, 2), 5, "after a reload that allows more");
         assert_eq!(report(&mut adoption, 0), 5);
         assert_eq!(report(&mut adoption, 100), 8);
     }

@@ -37,9 +37,7 @@ impl EmptiedLists {
     /// Returns when each list lost its targets.
     pub fn times(&self) -> Vec<(SystemTime, String)> {
         let lists = self.0.iter();
-        lists
-            .filter_map(|(list, &since)| Some((since?, list.clone())))
-            .collect()
+        lists.filter_map(|(list, &since)| Some((since?, list.clone()))).collect()
     }
 }
 

@@ -92,14 +92,7 @@ impl Files {
         old.set_followed(wanted);
         // Without a thread they are removed at the next start.
         let _ = threads::spawn("saved-lists", move || old.remove_unfollowed());
-        let mut files = Self {
-            sources: Vec::new(),
-            next_id: 0,
-            listings,
-            changes,
-            metrics,
-            saved,
-        };
+        let mut files = Self { sources: Vec::new(), next_id: 0, listings, changes, metrics, saved };
         files.follow(wanted);
         files
     }
@@ -195,9 +188,8 @@ impl Files {
         let loading = SourceState::default();
         // In reverse, so that the first of two equal sources counts.
         let followed = self.sources.iter().rev();
-        let followed: BTreeMap<_, _> = followed
-            .map(|source| (source.wanted_id(), source.id))
-            .collect();
+        let followed: BTreeMap<_, _> =
+            followed.map(|source| (source.wanted_id(), source.id)).collect();
         let groups = LazyCell::new(|| group_progress(current));
         let at_start = current.groups.is_empty().then_some(ReadProgress::Loading);
         let earlier = LazyCell::new(|| EarlierLists::new(before, wanted));
@@ -218,11 +210,7 @@ impl Files {
                     groups.get(source.group()).copied().or(at_start),
                 ));
             }
-            lists.extend(
-                listings
-                    .into_iter()
-                    .map(|listing| (source.clone(), listing)),
-            );
+            lists.extend(listings.into_iter().map(|listing| (source.clone(), listing)));
         }
         let unread = unread.into();
         Listed { lists, unread }
@@ -232,14 +220,10 @@ impl Files {
 /// Returns how far the lists of each group of a fleet were read.
 fn group_progress(fleet: &Fleet) -> BTreeMap<&str, ReadProgress> {
     let groups = fleet.groups.iter().filter(|group| !group.gone);
-    let mut groups: BTreeMap<_, _> = groups
-        .map(|group| (&*group.name, ReadProgress::Complete))
-        .collect();
+    let mut groups: BTreeMap<_, _> =
+        groups.map(|group| (&*group.name, ReadProgress::Complete)).collect();
     for (is_loading, progress) in [(false, ReadProgress::Failed), (true, ReadProgress::Loading)] {
-        let lists = fleet
-            .unread
-            .iter()
-            .filter(|list| list.is_loading == is_loading);
+        let lists = fleet.unread.iter().filter(|list| list.is_loading == is_loading);
         groups.extend(lists.map(|list| (&*list.group, progress)));
     }
     groups

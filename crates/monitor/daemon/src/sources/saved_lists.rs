@@ -111,8 +111,7 @@ impl SavedLists {
     pub fn save_emptied(&self, source: &TargetSource, lists: &EmptiedLists) {
         let file = self.folder.join(emptied_name(source));
         let json = serde_json::to_vec(lists).map_err(Into::into);
-        self.failures
-            .record(&self.folder, &json.and_then(|json| replace(&file, &json)));
+        self.failures.record(&self.folder, &json.and_then(|json| replace(&file, &json)));
     }
 
     /// Removes the saved lists of a source, except `lists`. A file that is deleted and later recreated must not bring back its

@@ -40,11 +40,7 @@ struct GroupPeriods {
 impl GroupPeriods {
     /// Returns the hidden downtime of the group's `departures`, which are in the order of time.
     fn downtime(self, departures: &[Departure]) -> impl Iterator<Item = (&Departure, Range<u64>)> {
-        let joins: TimeSet = self
-            .listed
-            .iter()
-            .map(|time| time.start..time.start + 1)
-            .collect();
+        let joins: TimeSet = self.listed.iter().map(|time| time.start..time.start + 1).collect();
         let [listed, up] = [self.listed, self.up].map(TimeSet::from_iter);
         departures.iter().filter_map(move |departure| {
             let Departure { since, at, .. } = *departure;
@@ -56,9 +52,7 @@ impl GroupPeriods {
                 // If the last hosts left healthy, the group was shut down on purpose.
                 none_up(last, empty.start) && joins.length_within(&(at..empty.start)) == 0
             });
-            let end = empty
-                .map(|empty| empty.end)
-                .or_else(|| none_up(at, at).then_some(at))?;
+            let end = empty.map(|empty| empty.end).or_else(|| none_up(at, at).then_some(at))?;
             (since < end).then_some((departure, since..end))
         })
     }
@@ -88,9 +82,7 @@ impl FleetHistory {
         departures.sort_unstable_by_key(|one| one.number);
         let silent = |number| {
             let rest = &departures[departures.partition_point(|one| one.number < number)..];
-            rest.iter()
-                .take_while(move |one| one.number == number)
-                .map(|one| one.changed..one.at)
+            rest.iter().take_while(move |one| one.number == number).map(|one| one.changed..one.at)
         };
         for (state, targets) in self.alike_targets(snapshot) {
             let mut not_up = None;
@@ -125,8 +117,7 @@ impl FleetHistory {
     pub(super) fn counts_until(&self, number: u32, end: u64) -> u64 {
         let hidden = self.hidden.get(&number);
         let next = hidden.and_then(|hidden| hidden.within(end..u64::MAX).next());
-        next.filter(|next| next.start == end)
-            .map_or(end, |next| next.end)
+        next.filter(|next| next.start == end).map_or(end, |next| next.end)
     }
 }
 

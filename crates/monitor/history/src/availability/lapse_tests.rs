@@ -26,20 +26,14 @@ struct Trial {
 impl Trial {
     fn new() -> Self {
         Self {
-            records: vec![Record::Start {
-                at: START,
-                known_until: 0,
-            }],
+            records: vec![Record::Start { at: START, known_until: 0 }],
             state: Some(State::Up),
             now: START,
         }
     }
 
     fn then(mut self, state: State, cause: &Cause, seconds: u64) -> Self {
-        let host = Subject::Target(TargetId {
-            group: "web".into(),
-            target: "a".into(),
-        });
+        let host = Subject::Target(TargetId { group: "web".into(), target: "a".into() });
         let change = [self.state.replace(state), Some(state)];
         let event = PastEvent::new(1, self.now, &host, change, cause);
         self.records.push(Record::Event(event));
@@ -57,10 +51,7 @@ impl Trial {
 
     fn stop_monitor(mut self, seconds: u64) -> Self {
         let at = self.now + seconds * 1_000;
-        self.records.push(Record::Start {
-            at,
-            known_until: self.now,
-        });
+        self.records.push(Record::Start { at, known_until: self.now });
         (self.now, self.state) = (at, Some(State::Pending));
         self
     }
@@ -70,21 +61,13 @@ impl Trial {
         let storage = tempfile::tempdir().unwrap();
         let folder = storage.path().join("events");
         let live = Live::new(Table::in_memory(1).unwrap().into(), 1, 1);
-        let host = Target {
-            name: Name::Given("a".into()),
-            ..Target::default()
-        };
+        let host = Target { name: Name::Given("a".into()), ..Target::default() };
         let fleet = Arc::new(Fleet::of_group("web", [Some(host)].into_iter().collect()));
         let verdict = Verdict::new(self.state.unwrap(), &Cause::Answers, Moment(1));
         live.published.verdicts.set(TargetIndex(0), verdict);
         live.fleet.store(fleet.clone());
-        let members = Listing {
-            fleet,
-            maintenance: None,
-        };
-        members
-            .record(&roster::folder(&folder), 1 << 20, START)
-            .unwrap();
+        let members = Listing { fleet, maintenance: None };
+        members.record(&roster::folder(&folder), 1 << 20, START).unwrap();
         let board = live.extensions.board::<HistoryBoard>();
         board.has_begun.store(true, Relaxed);
         let file = folder.join(format!("{START}.events"));
@@ -101,12 +84,7 @@ impl Trial {
         let outages = history.outages(0);
         let downtime: u64 = outages.iter().map(|one| one.downtime).sum();
         assert_eq!((outages.len() as u64, downtime), (sum.outages, sum.down));
-        [
-            sum.outages,
-            sum.up / 1_000,
-            sum.down / 1_000,
-            sum.unknown / 1_000,
-        ]
+        [sum.outages, sum.up / 1_000, sum.down / 1_000, sum.unknown / 1_000]
     }
 }
 
@@ -118,12 +96,9 @@ fn cycles(count: u32, state: State, cause: &Cause, [away, up]: [u64; 2]) -> [u64
 
 #[test]
 fn unreachable_time_is_downtime_once_it_adds_up_to_over_a_minute() {
-    for cause in [
-        Cause::PingsUnsent,
-        Cause::BeatsUnheard,
-        Cause::NameUnresolved,
-        Cause::TooFewJudge(0, 3),
-    ] {
+    for cause in
+        [Cause::PingsUnsent, Cause::BeatsUnheard, Cause::NameUnresolved, Cause::TooFewJudge(0, 3)]
+    {
         let report = |count, seconds| cycles(count, State::Unknown, &cause, seconds);
         assert_eq!(report(10, [50, 15]), [10, 150, 500, 0]);
         assert_eq!(report(1, [61, 15]), [1, 15, 61, 0]);
@@ -151,10 +126,7 @@ fn packet_loss_in_a_cluster_is_no_reboot_loop() {
 #[test]
 fn lost_quorum_and_blocked_pings_are_no_downtime() {
     let report = |state, cause| cycles(10, state, &cause, [90, 10]);
-    assert_eq!(
-        report(State::Unknown, Cause::TooFewHeard(1, 3)),
-        [0, 100, 0, 900]
-    );
+    assert_eq!(report(State::Unknown, Cause::TooFewHeard(1, 3)), [0, 100, 0, 900]);
     for cause in [Cause::KnownAlive, Cause::ReachableFrom(1, 3)] {
         assert_eq!(report(State::Critical, cause), [0, 1_000, 0, 0]);
     }
@@ -171,19 +143,14 @@ fn stop_of_the_monitor_uses_up_no_allowance() {
 fn lapse_that_borders_on_a_death_is_the_same_outage() {
     let trial = Trial::new().unreachable(400).up(10);
     let trial = trial.then(State::Critical, &Cause::RestartAnnounced, 300);
-    let trial = trial
-        .then(State::Dead, &Cause::Missed(3), 50)
-        .unreachable(20);
+    let trial = trial.then(State::Dead, &Cause::Missed(3), 50).unreachable(20);
     assert_eq!(trial.up(10).report(), [2, 20, 770, 0]);
 }
 
 #[test]
 fn discovered_host_keeps_its_time_to_boot() {
     let report = |seconds| {
-        let unlisted = Trial {
-            state: None,
-            ..Trial::new()
-        };
+        let unlisted = Trial { state: None, ..Trial::new() };
         let added = unlisted.then(State::Pending, &Cause::Discovered, 0);
         added.unreachable(seconds).up(10).report()
     };

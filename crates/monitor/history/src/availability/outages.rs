@@ -32,10 +32,8 @@ impl FleetHistory {
             return Vec::new();
         }
         let (timeline, maintenance) = self.timeline_of(number, State::Up);
-        let coverage = HistoryCoverage {
-            observed: self.recorded.clone(),
-            unobserved: TimeSet::default(),
-        };
+        let coverage =
+            HistoryCoverage { observed: self.recorded.clone(), unobserved: TimeSet::default() };
         let no_maintenance = TimeSet::default();
         let counter = timeline.counter(&coverage, &no_maintenance, 0);
         let was_up = |from: u64, to: u64| from < to && counter.count(&(from..to)).up > 0;

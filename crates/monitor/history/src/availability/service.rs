@@ -60,10 +60,7 @@ impl ServiceHistory {
             timeline.begin_lapse(kind);
         }
         let discovered = change.from.is_none().then(|| self.discovered.remove(&host));
-        if discovered
-            .flatten()
-            .is_some_and(|at| change.at < at + SAME_ADDITION)
-        {
+        if discovered.flatten().is_some_and(|at| change.at < at + SAME_ADDITION) {
             timeline.begin_boot();
         }
         if change.to.is_none() {
@@ -91,16 +88,10 @@ impl ServiceHistory {
         let (mut timeline, state) = (self.timelines.get(host), self.states.get(&host));
         if state.is_none() && timeline.removed().is_none() {
             // Without an event of its removal, it left while the monitor was stopped.
-            let stop = gaps
-                .iter()
-                .position(|gap| gap.start >= timeline.last_change());
+            let stop = gaps.iter().position(|gap| gap.start >= timeline.last_change());
             if let Some(stop) = stop {
-                let removal = StateChange {
-                    at: gaps[stop].start,
-                    from: Some(State::Up),
-                    to: None,
-                    cause: 0,
-                };
+                let removal =
+                    StateChange { at: gaps[stop].start, from: Some(State::Up), to: None, cause: 0 };
                 timeline.change(removal, &gaps[..stop]);
             }
         }

@@ -58,10 +58,7 @@ impl Truth {
 
     fn verdict(&self, host: usize) -> Option<(State, Cause)> {
         (!self.hosts[host].is_removed).then(|| {
-            match (
-                host > 0 && self.hosts[0].is_broken,
-                self.hosts[host].is_broken,
-            ) {
+            match (host > 0 && self.hosts[0].is_broken, self.hosts[host].is_broken) {
                 (true, _) => (State::Unknown, Cause::Behind("0".into())),
                 (_, true) => (State::Dead, Cause::Missed(3)),
                 _ => (State::Up, Cause::Answers),
@@ -73,10 +70,8 @@ impl Truth {
     fn show(&self, live: &Live) {
         let mut labels = LabelSets::default();
         let targets = self.hosts.iter().enumerate().map(|(number, host)| {
-            let labels = labels.number(&LabelSet::from([(
-                "rack".into(),
-                host.rack.to_string().into(),
-            )]));
+            let labels =
+                labels.number(&LabelSet::from([("rack".into(), host.rack.to_string().into())]));
             (!host.is_removed).then(|| Target {
                 name: Name::Given(number.to_string().into()),
                 labels,
@@ -84,15 +79,10 @@ impl Truth {
             })
         });
         let fleet = Fleet::of_group("web", targets.collect());
-        let fleet = Arc::new(Fleet {
-            labels: labels.into_sets(),
-            ..fleet
-        });
+        let fleet = Arc::new(Fleet { labels: labels.into_sets(), ..fleet });
         for (index, _) in fleet.iter() {
             let (state, cause) = self.verdict(index.get()).unwrap();
-            live.published
-                .verdicts
-                .set(index, Verdict::new(state, &cause, Moment(1)));
+            live.published.verdicts.set(index, Verdict::new(state, &cause, Moment(1)));
         }
         live.fleet.store(fleet);
         let window = |number: usize| MaintenanceWindow {
@@ -104,10 +94,7 @@ impl Truth {
             ended: false,
             plan: None,
             list: self.is_until_up.then(|| {
-                let id = TargetId {
-                    group: "web".into(),
-                    target: number.to_string().into(),
-                };
+                let id = TargetId { group: "web".into(), target: number.to_string().into() };
                 Box::new(HostList {
                     service: None,
                     hosts: number.to_string(),
@@ -135,10 +122,7 @@ fn record(seconds: &[Truth], folder: &Path) -> Live {
             continue;
         }
         if before.is_none() {
-            records.push(Record::Start {
-                at: time,
-                known_until,
-            });
+            records.push(Record::Start { at: time, known_until });
         }
         for host in 0..HOSTS {
             let (to, cause) = truth.verdict(host).unzip();
@@ -161,29 +145,17 @@ fn record(seconds: &[Truth], folder: &Path) -> Live {
         }
         truth.show(&live);
         let snapshot = live.snapshot();
-        let [members, _] = Listing::of(&snapshot.fleet, &snapshot.maintenance).map(|present| {
-            present
-                .record(&roster::folder(folder), 1 << 20, time)
-                .unwrap()
-        });
-        live.extensions
-            .board::<crate::HistoryBoard>()
-            .membership
-            .store(members.into());
+        let [members, _] = Listing::of(&snapshot.fleet, &snapshot.maintenance)
+            .map(|present| present.record(&roster::folder(folder), 1 << 20, time).unwrap());
+        live.extensions.board::<crate::HistoryBoard>().membership.store(members.into());
         (before, known_until) = (Some(*truth), time + 1_000);
     }
-    live.extensions
-        .board::<crate::HistoryBoard>()
-        .has_begun
-        .store(true, Relaxed);
+    live.extensions.board::<crate::HistoryBoard>().has_begun.store(true, Relaxed);
     fs::create_dir_all(folder).unwrap();
     let file = folder.join(format!("{START}.events"));
     fs::write(
         &file,
-        records
-            .iter()
-            .flat_map(|record| record.encode().unwrap())
-            .collect::<Vec<_>>(),
+        records.iter().flat_map(|record| record.encode().unwrap()).collect::<Vec<_>>(),
     )
     .unwrap();
     fs::File::open(file)
@@ -202,11 +174,7 @@ fn report(live: &Live, folder: &Path, window: Range<usize>, seconds: usize) -> C
     let (snapshot, mut counts) = (live.snapshot(), Counts::new());
     let history = FleetHistory::read(folder, &snapshot, &(since..until), now).unwrap();
     for Cohort { targets, periods } in history.cohorts(&snapshot) {
-        for TargetPeriod {
-            labels,
-            availability: of,
-        } in periods
-        {
+        for TargetPeriod { labels, availability: of } in periods {
             assert_eq!(of.unknown, 0);
             for &number in &targets {
                 let name = history.numbers().id(number).target.to_string();
@@ -254,10 +222,7 @@ proptest! {
 #[test]
 fn known_dead_switch_excuses_none_of_its_hosts() {
     for (is_until_up, expected) in [(false, [1, 0, 2]), (true, [1, 2, 0])] {
-        let well = Truth {
-            is_until_up,
-            ..Truth::default()
-        };
+        let well = Truth { is_until_up, ..Truth::default() };
         let broken = well.after((0, 0)).after((4, 0));
         let storage = tempfile::tempdir().unwrap();
         let folder = storage.path().join("events");
@@ -277,14 +242,8 @@ fn removed_host_keeps_its_outage_in_a_history_without_a_roster() {
         let folder = storage.path().join("events");
         let live = record(&seconds, &folder);
         fs::remove_dir_all(roster::folder(&folder)).unwrap();
-        live.extensions
-            .board::<crate::HistoryBoard>()
-            .membership
-            .store(Arc::default());
-        assert_eq!(
-            report(&live, &folder, 0..5, 5)[&("1".to_owned(), String::new())],
-            [1, 2, 0]
-        );
+        live.extensions.board::<crate::HistoryBoard>().membership.store(Arc::default());
+        assert_eq!(report(&live, &folder, 0..5, 5)[&("1".to_owned(), String::new())], [1, 2, 0]);
     }
 }
 
@@ -300,10 +259,7 @@ fn hosts_without_events_are_counted_together_and_their_names_are_not_read() {
     fs::create_dir(&names).unwrap();
     let (snapshot, now) = (live.snapshot(), START + 2_000);
     let history = FleetHistory::read(&folder, &snapshot, &(START..now), now).unwrap();
-    let cohorts: Vec<_> = history
-        .cohorts(&snapshot)
-        .map(|cohort| cohort.targets)
-        .collect();
+    let cohorts: Vec<_> = history.cohorts(&snapshot).map(|cohort| cohort.targets).collect();
     assert_eq!(cohorts, [vec![1], vec![0, 2, 3]]);
 }
 
@@ -322,11 +278,9 @@ fn report_names_the_damaged_files_that_affect_it() {
     let seconds = [all, without(1), all, without(2), all, all];
     let harms: [fn(&mut Vec<u8>); 2] = [|bytes| bytes[8] ^= 0x55, |bytes| bytes[..12].fill(0)];
     let events = format!("events/{START}.events");
-    for (name, affects_the_end) in [
-        ("roster/newer.1", false),
-        ("roster/maintenance.1", true),
-        (&events, true),
-    ] {
+    for (name, affects_the_end) in
+        [("roster/newer.1", false), ("roster/maintenance.1", true), (&events, true)]
+    {
         for harm in harms {
             let storage = tempfile::tempdir().unwrap();
             let (folder, file) = (storage.path().join("events"), storage.path().join(name));
@@ -336,15 +290,8 @@ fn report_names_the_damaged_files_that_affect_it() {
             harm(&mut bytes);
             fs::write(&file, bytes).unwrap();
             let damage = damage_since(&live, &folder, 0).unwrap_or_default();
-            assert!(
-                damage.contains(&format!("{name} is damaged")),
-                "{name}: {damage}"
-            );
-            assert_eq!(
-                damage_since(&live, &folder, 4).is_some(),
-                affects_the_end,
-                "{name}"
-            );
+            assert!(damage.contains(&format!("{name} is damaged")), "{name}: {damage}");
+            assert_eq!(damage_since(&live, &folder, 4).is_some(), affects_the_end, "{name}");
         }
     }
 }
@@ -369,15 +316,10 @@ fn time_of_a_deleted_file_is_not_observed() {
     let folder = storage.path().join("events");
     let live = record(&[Truth::default(); 6], &folder);
     let (at, now) = (START + 100_000, START + 110_000);
-    let start = Record::Start {
-        at,
-        known_until: at,
-    };
+    let start = Record::Start { at, known_until: at };
     fs::write(folder.join(format!("{at}.events")), start.encode().unwrap()).unwrap();
     let later = fs::File::open(folder.join(format!("{at}.events"))).unwrap();
-    later
-        .set_modified(UNIX_EPOCH + Duration::from_millis(now))
-        .unwrap();
+    later.set_modified(UNIX_EPOCH + Duration::from_millis(now)).unwrap();
     let history = FleetHistory::read(&folder, &live.snapshot(), &(START..now), now).unwrap();
     let observed: Vec<_> = history.observed().within(0..now).collect();
     assert_eq!(observed, [START..START + 6_000, at..now]);
@@ -385,45 +327,26 @@ fn time_of_a_deleted_file_is_not_observed() {
 
 #[test]
 fn causes_that_cut_hosts_off_are_recognised() {
-    let failures = [
-        FailureScope::Interface,
-        FailureScope::Gateway,
-        FailureScope::Group,
-    ]
-    .map(|scope| {
-        Cause::MassFailure(
-            MassFailure {
-                scope,
-                name: "a".into(),
-                hosts: 9,
-                silent: Vec::new(),
-                since: Moment(0),
-            }
-            .to_string()
-            .into(),
-        )
-    });
-    let others = [
-        Cause::Behind("tor-1".into()),
-        Cause::Behind("".into()),
-        Cause::MassFailure("".into()),
-    ];
+    let failures =
+        [FailureScope::Interface, FailureScope::Gateway, FailureScope::Group].map(|scope| {
+            Cause::MassFailure(
+                MassFailure {
+                    scope,
+                    name: "a".into(),
+                    hosts: 9,
+                    silent: Vec::new(),
+                    since: Moment(0),
+                }
+                .to_string()
+                .into(),
+            )
+        });
+    let others =
+        [Cause::Behind("tor-1".into()), Cause::Behind("".into()), Cause::MassFailure("".into())];
     assert!(failures.iter().chain(&others).all(|cause| {
-        crate::compat::complete(CauseKind::Other.into(), &cause.words())
-            .kind
-            .is_cut_off()
+        crate::compat::complete(CauseKind::Other.into(), &cause.words()).kind.is_cut_off()
     }));
-    assert!(
-        [
-            Cause::PingsUnsent,
-            Cause::NameUnresolved,
-            Cause::TooFewHeard(1, 3)
-        ]
-        .iter()
-        .all(
-            |cause| !crate::compat::complete(CauseKind::Other.into(), &cause.words())
-                .kind
-                .is_cut_off()
-        )
-    );
+    assert!([Cause::PingsUnsent, Cause::NameUnresolved, Cause::TooFewHeard(1, 3)].iter().all(
+        |cause| !crate::compat::complete(CauseKind::Other.into(), &cause.words()).kind.is_cut_off()
+    ));
 }

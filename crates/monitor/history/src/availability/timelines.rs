@@ -25,12 +25,7 @@ impl Timelines {
 
     /// Returns the numbers in ascending order.
     pub fn numbers(&self) -> Vec<u32> {
-        let mut numbers: Vec<_> = self
-            .open
-            .keys()
-            .chain(self.packed.keys())
-            .copied()
-            .collect();
+        let mut numbers: Vec<_> = self.open.keys().chain(self.packed.keys()).copied().collect();
         numbers.sort_unstable();
         numbers.dedup();
         numbers
@@ -38,24 +33,16 @@ impl Timelines {
 
     /// Returns a copy of a target's timeline, which is empty if the target has no events.
     pub fn get(&self, number: u32) -> StateTimeline {
-        self.open
-            .get(&number)
-            .cloned()
-            .unwrap_or_else(|| unpack(&self.packed, number))
+        self.open.get(&number).cloned().unwrap_or_else(|| unpack(&self.packed, number))
     }
 
     pub fn get_mut(&mut self, number: u32) -> &mut StateTimeline {
-        self.open
-            .entry(number)
-            .or_insert_with(|| unpack(&self.packed, number))
+        self.open.entry(number).or_insert_with(|| unpack(&self.packed, number))
     }
 
     /// Packs the timeline of a target that was removed.
     pub fn pack(&mut self, number: u32) {
-        if self
-            .packed
-            .get(&number)
-            .is_none_or(|bytes| bytes.len() < MAX_PACKED)
+        if self.packed.get(&number).is_none_or(|bytes| bytes.len() < MAX_PACKED)
             && let Some(timeline) = self.open.get(&number)
             && let Ok(bytes) = postcard::to_extend(timeline, Vec::with_capacity(MAX_PACKED))
         {
@@ -87,12 +74,7 @@ mod tests {
         let states = [None, Some(State::Critical), Some(State::Dead), None];
         let mut is_packed = Vec::new();
         for (at, pair) in (1..=90).zip(states.windows(2).cycle()) {
-            let change = StateChange {
-                at,
-                from: pair[0],
-                to: pair[1],
-                cause: 3,
-            };
+            let change = StateChange { at, from: pair[0], to: pair[1], cause: 3 };
             for timeline in [&mut plain, timelines.get_mut(7)] {
                 timeline.change(change, &[]);
                 timeline.begin_lapse(LapseKind::Restart);

@@ -68,9 +68,7 @@ fn file(events: &Path) -> PathBuf {
 /// Returns from when on the monitor keeps the copies that it needs.
 pub(crate) fn copies_since(events: &Path) -> io::Result<u64> {
     let saved = read_frames::<OwnRanks>(&file(events))?;
-    Ok(saved
-        .and_then(|mut frames| frames.pop()?)
-        .map_or(0, |ranks| ranks.floor))
+    Ok(saved.and_then(|mut frames| frames.pop()?).map_or(0, |ranks| ranks.floor))
 }
 
 impl Ledger {
@@ -80,17 +78,11 @@ impl Ledger {
         let saved = read_frames(&file(&folder.path)).ok().flatten();
         let mut own = saved
             .and_then(|mut frames| frames.pop()?)
-            .unwrap_or(OwnRanks {
-                whole_since: absence.start,
-                ..OwnRanks::default()
-            });
+            .unwrap_or(OwnRanks { whole_since: absence.start, ..OwnRanks::default() });
         // In a backup, the ranks can be newer than the events.
         paint(&mut own.runs, absence.start..u64::MAX, None);
         // A copy that was being written during a crash.
-        let entries = fs::read_dir(copies::folder(&folder.path))
-            .into_iter()
-            .flatten()
-            .flatten();
+        let entries = fs::read_dir(copies::folder(&folder.path)).into_iter().flatten().flatten();
         for path in entries.map(|entry| entry.path()) {
             if path.extension().is_some_and(|extension| extension == "new") {
                 let _ = fs::remove_file(path);
@@ -143,19 +135,11 @@ impl Ledger {
 
     /// Returns the best source for each period.
     fn sources(&self) -> io::Result<Runs<Source>> {
-        let own = self
-            .own
-            .runs
-            .iter()
-            .map(|(time, rank)| (time.clone(), (*rank, None)));
+        let own = self.own.runs.iter().map(|(time, rank)| (time.clone(), (*rank, None)));
         let mut sources: Runs<Source> = own.collect();
         for copy in copies::list(&self.folder.path)? {
             if copy.skew == self.own.skew {
-                paint(
-                    &mut sources,
-                    copy.time.clone(),
-                    Some((copy.rank, Some(copy))),
-                );
+                paint(&mut sources, copy.time.clone(), Some((copy.rank, Some(copy))));
             }
         }
         Ok(sources)
@@ -170,16 +154,11 @@ impl Ledger {
         let start = left.last().map_or(0, |(time, _)| time.end);
         let request = Request {
             time: start.max(self.own.floor)..end,
-            ranks: page
-                .iter()
-                .map(|(time, (rank, _))| (time.clone(), *rank))
-                .collect(),
+            ranks: page.iter().map(|(time, (rank, _))| (time.clone(), *rank)).collect(),
             settled: self.settled(),
             absence: self.absence.clone(),
         };
-        let copied = sources
-            .into_iter()
-            .filter_map(|(time, (_, copy))| copy.map(|_| time));
+        let copied = sources.into_iter().filter_map(|(time, (_, copy))| copy.map(|_| time));
         Ok((request, copied.collect()))
     }
 
@@ -188,9 +167,7 @@ impl Ledger {
         let (sources, settled) = (self.sources()?, self.settled());
         let wanted = sources.iter().rev().flat_map(|(run, source)| {
             let parts = request.lacking(run, source.0).into_iter();
-            parts
-                .filter(|time| request.is_due(time, settled))
-                .map(move |time| (time, source))
+            parts.filter(|time| request.is_due(time, settled)).map(move |time| (time, source))
         });
         let mut own_files = None;
         for (time, (rank, copy)) in wanted {
@@ -235,13 +212,7 @@ impl Ledger {
             return Ok(None);
         }
         let (time, events) = cutter.finish();
-        Ok(Some(Excerpt {
-            time,
-            rank,
-            events,
-            spans: Vec::new(),
-            incidents: Vec::new(),
-        }))
+        Ok(Some(Excerpt { time, rank, events, spans: Vec::new(), incidents: Vec::new() }))
     }
 
     /// Adds the maintenance of the period, and the members that the asking monitor's roster may have wrong. A copy already has
@@ -253,31 +224,16 @@ impl Ledger {
         absence: &Range<u64>,
         live: &Live,
     ) -> io::Result<()> {
-        let (folder, skew, time) = (
-            roster::folder(&self.folder.path),
-            self.own.skew,
-            &excerpt.time,
-        );
+        let (folder, skew, time) =
+            (roster::folder(&self.folder.path), self.own.skew, &excerpt.time);
         let was_absent = time.start < absence.end;
-        let since = if was_absent {
-            time.start.min(absence.start)
-        } else {
-            time.start
-        };
+        let since = if was_absent { time.start.min(absence.start) } else { time.start };
         // The open spans first: a span that ends meanwhile is then read twice, and not missed.
         let mut spans = Vec::new();
         let [members, maintenance] = Listing::of(&live.whole_fleet(), &Arc::default());
         // Reading the names of a million members is slow, so it is skipped if none has joined.
-        let joined = live
-            .extensions
-            .board::<HistoryBoard>()
-            .membership
-            .load()
-            .latest();
-        let listings = [
-            Some(members).filter(|_| joined >= since + skew),
-            Some(maintenance),
-        ];
+        let joined = live.extensions.board::<HistoryBoard>().membership.load().latest();
+        let listings = [Some(members).filter(|_| joined >= since + skew), Some(maintenance)];
         for listing in listings.into_iter().flatten().filter(|_| !is_copy) {
             spans.extend(
                 listing
@@ -287,13 +243,9 @@ impl Ledger {
                     .filter(|span| span.kind == SpanKind::Maintenance || span.since > 0),
             );
         }
-        let copied = excerpt
-            .spans
-            .iter()
-            .filter(|span| span.kind == SpanKind::Members);
-        let copied: HashSet<_> = copied
-            .flat_map(|span| span.targets.lines().map(|name| (&*span.group, name)))
-            .collect();
+        let copied = excerpt.spans.iter().filter(|span| span.kind == SpanKind::Members);
+        let copied: HashSet<_> =
+            copied.flat_map(|span| span.targets.lines().map(|name| (&*span.group, name))).collect();
         let by_wall_clock = |span: Span| Span {
             since: span.since.saturating_sub(skew),
             until: if span.until == u64::MAX {
@@ -312,19 +264,13 @@ impl Ledger {
             }
             SpanKind::Members => span.until > since && span.since < time.end,
         };
-        let mut spans: Vec<_> = spans
-            .into_iter()
-            .map(by_wall_clock)
-            .filter(is_needed)
-            .collect();
+        let mut spans: Vec<_> = spans.into_iter().map(by_wall_clock).filter(is_needed).collect();
         Journal::visit(&folder, since + skew, |span| {
             spans.extend(Some(by_wall_clock(span)).filter(is_needed));
         })?;
         for span in spans.iter_mut().filter(|_| !copied.is_empty()) {
-            let names = span
-                .targets
-                .lines()
-                .filter(|name| !copied.contains(&(&*span.group, *name)));
+            let names =
+                span.targets.lines().filter(|name| !copied.contains(&(&*span.group, *name)));
             span.targets = names.flat_map(|name| [name, "\n"]).collect();
         }
         excerpt.spans.extend(spans);
@@ -346,41 +292,25 @@ impl Ledger {
                 }
             }
         }
-        for copy in copies::list(events)?
-            .iter()
-            .filter(|copy| !kept.contains(&copy.path))
-        {
+        for copy in copies::list(events)?.iter().filter(|copy| !kept.contains(&copy.path)) {
             fs::remove_file(&copy.path)?;
         }
-        if self.own.floor == floor {
-            Ok(())
-        } else {
-            self.save()
-        }
+        if self.own.floor == floor { Ok(()) } else { self.save() }
     }
 }
 
 /// Adds the incidents that ended in the period, unless they are among the recent ones that monitors send each other anyway.
 fn add_incidents(excerpt: &mut Excerpt, live: &Live) -> io::Result<()> {
     let current = live.incidents.current();
-    let oldest_recent = current
-        .ended()
-        .nth(RECENT - 1)
-        .and_then(|oldest| oldest.headline.ended);
-    let Some(folder) = live
-        .incidents
-        .folder
-        .get()
-        .filter(|_| oldest_recent >= Some(excerpt.time.start))
+    let oldest_recent = current.ended().nth(RECENT - 1).and_then(|oldest| oldest.headline.ended);
+    let Some(folder) =
+        live.incidents.folder.get().filter(|_| oldest_recent >= Some(excerpt.time.start))
     else {
         return Ok(());
     };
     let time = excerpt.time.clone();
     let ended = archive::find(folder, time.start, usize::MAX, |incident| {
-        incident
-            .headline
-            .ended
-            .is_some_and(|ended| time.contains(&ended))
+        incident.headline.ended.is_some_and(|ended| time.contains(&ended))
     })?;
     for incident in ended {
         excerpt.incidents.push(serde_json::to_string(&*incident)?);

@@ -59,10 +59,7 @@ impl Monitor {
     fn new(own: usize, cluster_size: usize) -> Self {
         let storage = tempfile::tempdir().unwrap();
         let live = Live::new(Table::in_memory(HOSTS as u32).unwrap().into(), HOSTS, 1);
-        live.extensions
-            .board::<HistoryBoard>()
-            .has_begun
-            .store(true, Relaxed);
+        live.extensions.board::<HistoryBoard>().has_begun.store(true, Relaxed);
         Self {
             ledger: Self::ledger(&storage, 0..0),
             storage,
@@ -76,13 +73,7 @@ impl Monitor {
 
     fn ledger(storage: &TempDir, absence: Range<u64>) -> Ledger {
         let path = storage.path().join("events");
-        Ledger::open(
-            HistoryFolder {
-                path,
-                most: 100 << 20,
-            },
-            absence,
-        )
+        Ledger::open(HistoryFolder { path, most: 100 << 20 }, absence)
     }
 
     fn events(&self) -> PathBuf {
@@ -94,11 +85,7 @@ impl Monitor {
         let first = fs::read_dir(self.events()).unwrap().next();
         let new = || self.events().join(format!("{}.events", self.known_until));
         let path = first.map_or_else(new, |file| file.unwrap().path());
-        File::options()
-            .create(true)
-            .append(true)
-            .open(path)
-            .unwrap()
+        File::options().create(true).append(true).open(path).unwrap()
     }
 
     fn stop(&mut self) {
@@ -113,10 +100,7 @@ impl Monitor {
         let before = self.states.replace(states);
         if before.is_none() {
             self.ledger = Self::ledger(&self.storage, known_until..now);
-            let start = Record::Start {
-                at: now,
-                known_until,
-            };
+            let start = Record::Start { at: now, known_until };
             self.file().write_all(&start.encode().unwrap()).unwrap();
         }
         self.ranker.sample(now, heard);
@@ -141,10 +125,7 @@ impl Monitor {
                 self.file().write_all(&event.encode().unwrap()).unwrap();
             }
             let verdict = Verdict::new(to.unwrap_or_default(), &Cause::Answers, Moment(1));
-            self.live
-                .published
-                .verdicts
-                .set(TargetIndex(host as u32), verdict);
+            self.live.published.verdicts.set(TargetIndex(host as u32), verdict);
         }
         let is_configured = |states: States| states.map(|state| state.is_some());
         if before.map(is_configured) != Some(is_configured(states)) {
@@ -153,9 +134,7 @@ impl Monitor {
                 ..Target::default()
             };
             let targets = (0..HOSTS).map(|host| states[host].map(|_| target(host)));
-            self.live
-                .fleet
-                .store(Fleet::of_group("web", targets.collect()).into());
+            self.live.fleet.store(Fleet::of_group("web", targets.collect()).into());
             self.record_roster(now);
         }
     }
@@ -164,18 +143,12 @@ impl Monitor {
         let (snapshot, folder) = (self.live.snapshot(), roster::folder(&self.events()));
         let listings = Listing::of(&snapshot.fleet, &snapshot.maintenance);
         let [members, _] = listings.map(|listing| listing.record(&folder, 1 << 20, now).unwrap());
-        self.live
-            .extensions
-            .board::<HistoryBoard>()
-            .membership
-            .store(members.into());
+        self.live.extensions.board::<HistoryBoard>().membership.store(members.into());
     }
 
     /// Returns the availability of each host.
     fn report(&self, window: &Range<u64>) -> BTreeMap<String, Availability> {
-        self.file()
-            .set_modified(UNIX_EPOCH + Duration::from_millis(self.known_until))
-            .unwrap();
+        self.file().set_modified(UNIX_EPOCH + Duration::from_millis(self.known_until)).unwrap();
         let (snapshot, mut hosts) = (self.live.snapshot(), BTreeMap::<_, Availability>::new());
         let history =
             FleetHistory::read(&self.events(), &snapshot, window, self.known_until).unwrap();
@@ -186,10 +159,8 @@ impl Monitor {
                 .flat_map(|host| cohort.periods.iter().map(move |period| (host, period)))
             {
                 let name = history.numbers().id(host).target.to_string();
-                *hosts.entry(name).or_default() += Availability {
-                    cause: None,
-                    ..period.availability
-                };
+                *hosts.entry(name).or_default() +=
+                    Availability { cause: None, ..period.availability };
             }
         }
         hosts
@@ -197,25 +168,15 @@ impl Monitor {
 
     fn percent(&self, window: &Range<u64>) -> f64 {
         let mut total = Availability::default();
-        self.report(window)
-            .into_values()
-            .for_each(|host| total += host);
+        self.report(window).into_values().for_each(|host| total += host);
         100.0 * total.share().unwrap()
     }
 
     /// Returns the time, host and new state of each event in a window, newest first.
     fn list(&self, window: &Range<u64>) -> Vec<(u64, Box<str>, Option<State>)> {
-        let found = find(
-            &self.events(),
-            u64::MAX,
-            window.clone(),
-            usize::MAX,
-            PastEvent::is_news,
-        );
+        let found = find(&self.events(), u64::MAX, window.clone(), usize::MAX, PastEvent::is_news);
         let events = found.unwrap().events.into_iter();
-        events
-            .map(|event| (event.time, event.target, event.to))
-            .collect()
+        events.map(|event| (event.time, event.target, event.to)).collect()
     }
 }
 
@@ -280,10 +241,8 @@ fn simulate(seed: u64, size: u8, observers: u8) {
                 deaths[host] += u64::from(!world.lives[host]);
             }
             world.step();
-            for (number, monitor) in monitors
-                .iter_mut()
-                .enumerate()
-                .filter(|&(number, _)| world.runs(number))
+            for (number, monitor) in
+                monitors.iter_mut().enumerate().filter(|&(number, _)| world.runs(number))
             {
                 let heard = (0..size).filter(|&other| world.hears(number, other));
                 monitor.record(
@@ -299,10 +258,7 @@ fn simulate(seed: u64, size: u8, observers: u8) {
         spread_before = spread_before.max(spread(&monitors, &(START..START + world.now)));
         catch_up(&mut monitors);
     }
-    let (hour, case) = (
-        START..START + world.now,
-        format!("seed {seed}, {observers} of {size}"),
-    );
+    let (hour, case) = (START..START + world.now, format!("seed {seed}, {observers} of {size}"));
     assert!(spread_before > 0.1, "{case}: the faults did no harm");
     let spread = spread(&monitors, &hour);
     assert!(spread <= 0.01, "{case}: reports differ by {spread}");
@@ -335,18 +291,9 @@ fn reports_agree_with_each_other_and_with_the_simulated_truth() {
 /// host 1 is in maintenance from 70 to 90, host 2 is added at 75, and host 3 is removed at 80.
 fn run(monitors: &mut [Monitor; 2], seconds: Range<u64>, away: &Range<u64>) {
     for second in seconds {
-        let dead = if (50..130).contains(&second) {
-            State::Dead
-        } else {
-            State::Up
-        };
+        let dead = if (50..130).contains(&second) { State::Dead } else { State::Up };
         let up_if = |is_configured: bool| is_configured.then_some(State::Up);
-        let states = [
-            Some(dead),
-            up_if(true),
-            up_if(second >= 75),
-            up_if(second < 80),
-        ];
+        let states = [Some(dead), up_if(true), up_if(second >= 75), up_if(second < 80)];
         let window = MaintenanceWindow {
             id: "disk".into(),
             labels: [("target".to_owned(), "1".to_owned())].into(),
@@ -357,11 +304,8 @@ fn run(monitors: &mut [Monitor; 2], seconds: Range<u64>, away: &Range<u64>) {
             plan: None,
             list: None,
         };
-        let windows: Arc<[_]> = (70..90)
-            .contains(&second)
-            .then(|| Arc::new(window))
-            .into_iter()
-            .collect();
+        let windows: Arc<[_]> =
+            (70..90).contains(&second).then(|| Arc::new(window)).into_iter().collect();
         if second == away.start {
             monitors[1].stop();
         }
@@ -379,9 +323,8 @@ fn run(monitors: &mut [Monitor; 2], seconds: Range<u64>, away: &Range<u64>) {
 #[test]
 fn returning_monitor_learns_maintenance_and_changes_of_the_fleet() {
     let (window, away) = (START..START + 200 * SECOND, [40..100, 72..140, 85..95]);
-    for (away, loses_disk) in away
-        .into_iter()
-        .flat_map(|away| [(away.clone(), false), (away, true)])
+    for (away, loses_disk) in
+        away.into_iter().flat_map(|away| [(away.clone(), false), (away, true)])
     {
         let mut monitors = [0, 1].map(|number| Monitor::new(number, 2));
         run(&mut monitors, 0..away.end, &away);
@@ -422,25 +365,18 @@ fn returning_monitor_learns_maintenance_and_changes_of_the_fleet() {
 
 #[test]
 fn damaged_copy_is_fetched_again_with_its_old_incidents() {
-    let (window, mut monitors) = (
-        START..START + 200 * SECOND,
-        [0, 1].map(|number| Monitor::new(number, 2)),
-    );
+    let (window, mut monitors) =
+        (START..START + 200 * SECOND, [0, 1].map(|number| Monitor::new(number, 2)));
     let ended = (0..RECENT as u64 + 5).map(|number| {
         let mut incident = incident(&number.to_string());
         incident.headline.ended = Some(START + 50 * SECOND + number);
         Arc::new(incident)
     });
-    let (ended, folder): (Vec<_>, _) = (
-        ended.collect(),
-        monitors[0].storage.path().join(archive::FOLDER),
-    );
+    let (ended, folder): (Vec<_>, _) =
+        (ended.collect(), monitors[0].storage.path().join(archive::FOLDER));
     archive::append(&folder, &ended, 0).unwrap();
     monitors[0].live.incidents.folder.set(folder).unwrap();
-    monitors[0]
-        .live
-        .incidents
-        .publish(Vec::new(), ended.clone());
+    monitors[0].live.incidents.publish(Vec::new(), ended.clone());
     run(&mut monitors, 0..220, &(40..100));
     catch_up(&mut monitors);
     let events = monitors[1].events();

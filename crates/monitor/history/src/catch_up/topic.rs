@@ -63,9 +63,7 @@ impl Carried {
     fn new(message: &Message) -> Self {
         // Numbers and bytes always have an encoding.
         let bytes = postcard::to_allocvec(message).unwrap_or_default();
-        Self {
-            history: BASE64_STANDARD.encode(bytes),
-        }
+        Self { history: BASE64_STANDARD.encode(bytes) }
     }
 
     fn message(&self) -> Option<Message> {
@@ -156,10 +154,10 @@ impl Peers {
 impl Topic for HistoryTopic {
     fn join(&self, membership: &Membership) {
         let (sender, inbox) = mpsc::sync_channel(INBOX);
-        let all = membership.members.iter().map(|member| Peer {
-            name: member.name.clone(),
-            ..Peer::default()
-        });
+        let all = membership
+            .members
+            .iter()
+            .map(|member| Peer { name: member.name.clone(), ..Peer::default() });
         self.0.get_or_init(|| Peers {
             own: membership.own,
             all: all.collect(),
@@ -181,10 +179,7 @@ impl Topic for HistoryTopic {
         let Some(peers) = self.peers().filter(|_| heard.clock_offset == 0) else {
             return Ok(false);
         };
-        match heard
-            .carried::<Carried>()
-            .and_then(|carried| carried.message())
-        {
+        match heard.carried::<Carried>().and_then(|carried| carried.message()) {
             Some(Message::Hello) => {
                 let until = clock::monotonic() + HELLO_VALID.as_nanos() as u64;
                 peers.all[heard.from].answers_until.store(until.0, Relaxed);
@@ -210,17 +205,13 @@ struct Mail<'a> {
 
 impl Announcer for Mail<'_> {
     fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
-        let mut news = self
-            .peer
-            .map(|peer| std::mem::take(&mut *lock(&peer.outbox)))
-            .unwrap_or_default();
+        let mut news =
+            self.peer.map(|peer| std::mem::take(&mut *lock(&peer.outbox))).unwrap_or_default();
         if Instant::now() >= self.next_hello {
             self.next_hello = Instant::now() + HELLO_INTERVAL;
             news.push_back(Carried::new(&Message::Hello));
         }
-        news.iter()
-            .map(|carried| carry(maintenance, carried))
-            .collect()
+        news.iter().map(|carried| carry(maintenance, carried)).collect()
     }
 
     fn changed(&mut self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {

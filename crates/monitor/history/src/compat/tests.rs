@@ -25,18 +25,9 @@ fn event(cause: &Cause) -> PastEvent {
 }
 
 fn event_to(state: State, cause: &Cause) -> PastEvent {
-    let subject = Subject::Target(TargetId {
-        group: "a".into(),
-        target: "10.0.0.1".into(),
-    });
+    let subject = Subject::Target(TargetId { group: "a".into(), target: "10.0.0.1".into() });
     let change = [Some(State::Up), Some(state)];
-    PastEvent::new(
-        1_767_225_600_000_000,
-        1_767_225_600_000,
-        &subject,
-        change,
-        cause,
-    )
+    PastEvent::new(1_767_225_600_000_000, 1_767_225_600_000, &subject, change, cause)
 }
 
 fn rejected() -> Cause {
@@ -57,10 +48,8 @@ fn events() -> Vec<PastEvent> {
     let plain = (0..32).map(|kind| Cause::from_bits(3 << 5 | kind, |_| "behind".into()));
     let several = [[false, false], [true, false], [true, true]].map(|failures| {
         let services = ["behind", "db"].into_iter().zip(failures);
-        let services = services.map(|(name, has_failed)| DeadService {
-            name: name.into(),
-            has_failed,
-        });
+        let services =
+            services.map(|(name, has_failed)| DeadService { name: name.into(), has_failed });
         Cause::ServicesDead(services.collect())
     });
     let window = |end, text: &str| Cause::MaintenanceBegins((end, text.to_owned()).into());
@@ -72,10 +61,7 @@ fn events() -> Vec<PastEvent> {
         traced(),
         Cause::Removed,
         Cause::Discovered,
-        window(
-            Some(60_000),
-            "until 1970-01-01T00:01:00Z: db reported failure",
-        ),
+        window(Some(60_000), "until 1970-01-01T00:01:00Z: db reported failure"),
         window(None, "until each host is up: Z"),
         Cause::MaintenanceEnds("db reported failure".into()),
     ];
@@ -130,11 +116,7 @@ fn name_is_kept_although_the_text_lacks_it() {
 #[test]
 fn facts_add_at_most_a_fifth_to_the_events_of_a_dead_site() {
     let parent = "tor-r07.row-3.hall-2.fra.network.example.org";
-    for cause in [
-        Cause::Missed(3),
-        Cause::Behind(parent.into()),
-        Cause::Answers,
-    ] {
+    for cause in [Cause::Missed(3), Cause::Behind(parent.into()), Cause::Answers] {
         let event = event(&cause);
         let old = frame(&of_older_release(&event)).unwrap().len();
         let new = Record::Event(event).encode().unwrap().len();
@@ -144,11 +126,7 @@ fn facts_add_at_most_a_fifth_to_the_events_of_a_dead_site() {
 
 #[test]
 fn copies_have_the_facts_unless_an_older_monitor_made_them() {
-    let rank = Rank {
-        heard: 1,
-        monitors: 1,
-        preference: 1,
-    };
+    let rank = Rank { heard: 1, monitors: 1, preference: 1 };
     let excerpt = Excerpt {
         time: 1..2,
         rank,
@@ -177,18 +155,12 @@ fn json_has_the_facts_unless_an_older_monitor_answers() {
         json["facts"],
         json!({"kind": "mass_failure", "description": "db reported failure"})
     );
-    assert_eq!(
-        serde_json::from_value::<PastEvent>(json.clone()).unwrap(),
-        event
-    );
+    assert_eq!(serde_json::from_value::<PastEvent>(json.clone()).unwrap(), event);
 
     json.as_object_mut().unwrap().remove("facts");
     json["cause"] = "behind tor-1, which is dead".into();
     let old: PastEvent = serde_json::from_value(json).unwrap();
-    assert_eq!(
-        json!(old.facts),
-        json!({"kind": "behind", "names": ["tor-1"]})
-    );
+    assert_eq!(json!(old.facts), json!({"kind": "behind", "names": ["tor-1"]}));
 }
 
 /// Returns the facts as 0.9.0 has stored them: without details, and without an empty list of checks.
@@ -238,10 +210,7 @@ fn details_add_at_most_a_tenth_to_the_history_of_a_dead_site() {
             new += Record::Event(event).encode().unwrap().len();
         }
         println!("{:?}: {old} bytes a host before, {new} now", death.kind());
-        assert!(
-            10 * new <= 11 * old,
-            "{death}: {new} bytes, and {old} before"
-        );
+        assert!(10 * new <= 11 * old, "{death}: {new} bytes, and {old} before");
     }
 }
 
@@ -265,22 +234,13 @@ fn words_alone_give_all_that_reports_need() {
 fn values_of_a_later_release_are_shown_in_their_words() {
     let words = "the host lives; it speaks HTTP/9";
     for (facts, kind) in [
-        (
-            json!({"kind": "probe_failed", "failure": "http_9"}),
-            CauseKind::Failed,
-        ),
-        (
-            json!({"kind": "new", "path": {"outcome": "new"}}),
-            CauseKind::Other,
-        ),
+        (json!({"kind": "probe_failed", "failure": "http_9"}), CauseKind::Failed),
+        (json!({"kind": "new", "path": {"outcome": "new"}}), CauseKind::Other),
     ] {
         let mut json = json!(event(&Cause::PortClosed));
         (json["cause"], json["facts"]) = (words.into(), facts);
         let event: PastEvent = serde_json::from_value(json).unwrap();
         assert_eq!((event.facts.kind, &*event.explanation()), (kind, words));
     }
-    assert_eq!(
-        facts::read(&[60, 0, 0, 0, 0, 0, 0], words).to_string(),
-        words
-    );
+    assert_eq!(facts::read(&[60, 0, 0, 0, 0, 0, 0], words).to_string(), words);
 }

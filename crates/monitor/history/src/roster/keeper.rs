@@ -58,10 +58,7 @@ async fn keep(kind: SpanKind, live: &Live, events: &HistoryFolder) {
         let present = Listing { fleet, maintenance };
         let is_merge_due = first_append.is_some_and(|at| at.elapsed() >= MERGE_AFTER);
         let before = recorded.replace(present.clone()).filter(|_| !is_merge_due);
-        if before
-            .as_ref()
-            .is_some_and(|before| before.is_same(&present))
-        {
+        if before.as_ref().is_some_and(|before| before.is_same(&present)) {
             continue;
         }
         let before = before.filter(|_| kind == SpanKind::Members && present.fleet.is_large());

@@ -27,9 +27,7 @@ impl Membership {
 
     /// Returns when the last target joined.
     pub(crate) fn latest(&self) -> u64 {
-        self.runs
-            .iter()
-            .fold(self.begun, |latest, &(_, since)| latest.max(since))
+        self.runs.iter().fold(self.begun, |latest, &(_, since)| latest.max(since))
     }
 
     pub(crate) fn since(&self, target: TargetIndex) -> u64 {
@@ -39,12 +37,7 @@ impl Membership {
 
     /// Returns the time and the numbers of each run. The last run continues until `end`.
     pub(crate) fn runs(&self, end: u32) -> impl Iterator<Item = (u64, Range<u32>)> {
-        let ends = self
-            .runs
-            .iter()
-            .skip(1)
-            .map(|&(first, _)| first)
-            .chain([end]);
+        let ends = self.runs.iter().skip(1).map(|&(first, _)| first).chain([end]);
         let runs = self.runs.iter().zip(ends);
         runs.map(|(&(first, since), end)| (since, first..end))
     }
@@ -63,31 +56,19 @@ impl Membership {
                 Some(_) => {}
             }
         }
-        Self {
-            fleet: Arc::downgrade(fleet),
-            begun,
-            runs,
-            snapshot: None,
-        }
+        Self { fleet: Arc::downgrade(fleet), begun, runs, snapshot: None }
     }
 
     /// Returns the membership of the next fleet, in which the `changed` numbers have other times.
     pub(super) fn patched(&self, fleet: &Arc<Fleet>, changed: &[(TargetIndex, u64)]) -> Self {
         let starts = changed.iter().map(|&(target, since)| (target.0, since));
-        let ends = changed
-            .iter()
-            .map(|(target, _)| (target.0 + 1, self.since(TargetIndex(target.0 + 1))));
-        let mut runs: Vec<_> = starts
-            .chain(ends)
-            .chain(self.runs.iter().copied())
-            .collect();
+        let ends =
+            changed.iter().map(|(target, _)| (target.0 + 1, self.since(TargetIndex(target.0 + 1))));
+        let mut runs: Vec<_> = starts.chain(ends).chain(self.runs.iter().copied()).collect();
         // The stable sort merges sorted runs in linear time, and keeps the changed time first.
         runs.sort_by_key(|&(first, _)| first);
         runs.dedup_by_key(|&mut (first, _)| first);
         runs.retain(|&(first, _)| (first as usize) < fleet.targets.len());
-        Self {
-            snapshot: self.snapshot,
-            ..Self::new(fleet, self.begun, runs.into_iter())
-        }
+        Self { snapshot: self.snapshot, ..Self::new(fleet, self.begun, runs.into_iter()) }
     }
 }

@@ -66,15 +66,8 @@ impl OpenSpans {
         let snapshot = changes.is_empty().then_some(checksum);
         let changes = changes.into_iter().flatten();
         let changes = changes.filter(|change| change.snapshot == checksum);
-        let spans = apply(
-            (0..count).map_while(move |_| values.take()),
-            changes.collect(),
-        );
-        Ok(Some(Self {
-            begun,
-            spans: Box::new(spans),
-            snapshot,
-        }))
+        let spans = apply((0..count).map_while(move |_| values.take()), changes.collect());
+        Ok(Some(Self { begun, spans: Box::new(spans), snapshot }))
     }
 
     /// Replaces the snapshot and its changes, and returns its checksum.
@@ -158,9 +151,7 @@ impl Values {
             }
             self.buffer.drain(..std::mem::take(&mut self.taken));
             let mut more = (&mut self.packed).take(self.buffer.len().max(BLOCK) as u64);
-            more.read_to_end(&mut self.buffer)
-                .ok()
-                .filter(|&read| read > 0)?;
+            more.read_to_end(&mut self.buffer).ok().filter(|&read| read > 0)?;
         }
     }
 }

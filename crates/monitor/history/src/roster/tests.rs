@@ -16,13 +16,8 @@ fn members(racks: &[Option<u32>], shift: usize) -> Listing {
         })
     });
     let mut fleet = Fleet::of_group("web", targets.collect());
-    fleet
-        .labels
-        .extend(["a", "b", "a"].map(|rack| LabelSet::from([("rack".into(), rack.into())])));
-    Listing {
-        fleet: fleet.into(),
-        maintenance: None,
-    }
+    fleet.labels.extend(["a", "b", "a"].map(|rack| LabelSet::from([("rack".into(), rack.into())])));
+    Listing { fleet: fleet.into(), maintenance: None }
 }
 
 /// Returns a line for each target of each open or ended span.
@@ -32,17 +27,8 @@ fn lines(listing: &Listing, folder: &Path) -> Vec<String> {
     let mut ended = Vec::new();
     Journal::visit(folder, 0, |span| ended.push(span)).unwrap();
     for span in open.spans.chain(ended) {
-        let Span {
-            since,
-            until,
-            labels,
-            ..
-        } = &span;
-        lines.extend(
-            span.targets
-                .lines()
-                .map(|name| format!("{name} {since} {until} {labels:?}")),
-        );
+        let Span { since, until, labels, .. } = &span;
+        lines.extend(span.targets.lines().map(|name| format!("{name} {since} {until} {labels:?}")));
     }
     lines.sort();
     lines

@@ -11,11 +11,8 @@ fn start(folder: &Path, most: u64) -> (Arc<Live>, History) {
     let live = live(&names.iter().map(String::as_str).collect::<Vec<_>>());
     change_all(&live, &[State::Up]);
     let path = folder.to_owned();
-    let history = History::start(
-        live.clone(),
-        &MonitorMetrics::new(),
-        HistoryFolder { path, most },
-    );
+    let history =
+        History::start(live.clone(), &MonitorMetrics::new(), HistoryFolder { path, most });
     change(&live, 0, State::Critical);
     until(folder, 1);
     change(&live, 0, State::Up);

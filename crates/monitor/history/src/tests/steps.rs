@@ -28,11 +28,7 @@ fn run(errors: &[i64], restarts: bool, folder: &Path) -> Arc<Live> {
     for (phase, &error) in errors.iter().enumerate() {
         let (live, history) = match running.take() {
             Some((live, history)) if !restarts => {
-                live.extensions
-                    .board::<crate::HistoryBoard>()
-                    .clock
-                    .error
-                    .store(error, Relaxed);
+                live.extensions.board::<crate::HistoryBoard>().clock.error.store(error, Relaxed);
                 (live, history)
             }
             earlier => {
@@ -40,27 +36,15 @@ fn run(errors: &[i64], restarts: bool, folder: &Path) -> Arc<Live> {
                     history.close();
                 }
                 let live = live(&HOSTS);
-                live.extensions
-                    .board::<crate::HistoryBoard>()
-                    .clock
-                    .error
-                    .store(error, Relaxed);
+                live.extensions.board::<crate::HistoryBoard>().clock.error.store(error, Relaxed);
                 // As a new process finds it.
-                live.extensions
-                    .board::<crate::HistoryBoard>()
-                    .clock
-                    .forget();
+                live.extensions.board::<crate::HistoryBoard>().clock.forget();
                 HistoryEnd::read(folder).unwrap().restore(&live);
                 for (host, state) in (0..).zip([State::Dead, State::Up, State::Up, State::Up]) {
                     change(&live, host, state);
                 }
                 let history = record(&live, folder);
-                while !live
-                    .extensions
-                    .board::<crate::HistoryBoard>()
-                    .has_begun
-                    .load(Relaxed)
-                {
+                while !live.extensions.board::<crate::HistoryBoard>().has_begun.load(Relaxed) {
                     thread::yield_now();
                 }
                 (live, history)
@@ -69,12 +53,7 @@ fn run(errors: &[i64], restarts: bool, folder: &Path) -> Arc<Live> {
         let listed = if phase == 0 { &HOSTS[..3] } else { &HOSTS };
         let fleet = self::live(listed).fleet.load_full();
         let [members, _] = Listing::of(&fleet, &Arc::default());
-        let now = live
-            .extensions
-            .board::<crate::HistoryBoard>()
-            .clock
-            .read()
-            .steady();
+        let now = live.extensions.board::<crate::HistoryBoard>().clock.read().steady();
         members.record(&roster::folder(folder), MOST, now).unwrap();
         // The recorder follows a step after its next event at the latest.
         for state in [State::Overloaded, State::Up, State::Dead, State::Up] {
@@ -90,19 +69,12 @@ fn run(errors: &[i64], restarts: bool, folder: &Path) -> Arc<Live> {
 }
 
 fn each_case(check: impl Fn(&[i64], &Live, &Path, &str)) {
-    for (errors, restarts) in STEPS
-        .into_iter()
-        .flat_map(|errors| [(errors, false), (errors, true)])
+    for (errors, restarts) in STEPS.into_iter().flat_map(|errors| [(errors, false), (errors, true)])
     {
         let storage = tempfile::tempdir().unwrap();
         let folder = storage.path().join(FOLDER);
         let live = run(errors, restarts, &folder);
-        check(
-            errors,
-            &live,
-            &folder,
-            &format!("{errors:?}, restarts: {restarts}"),
-        );
+        check(errors, &live, &folder, &format!("{errors:?}, restarts: {restarts}"));
     }
 }
 
@@ -111,11 +83,7 @@ fn report_counts_each_outage_once_and_at_its_length_whatever_the_clock_does() {
     let began = Instant::now();
     each_case(|errors, live, folder, case| {
         let (now, phases) = (
-            live.extensions
-                .board::<crate::HistoryBoard>()
-                .clock
-                .read()
-                .now(),
+            live.extensions.board::<crate::HistoryBoard>().clock.read().now(),
             errors.len() as u64,
         );
         let all = availability(live, folder, 0..now).unwrap();
@@ -130,14 +98,8 @@ fn report_counts_each_outage_once_and_at_its_length_whatever_the_clock_does() {
             flapping.outages == phases && flapping.down >= (PHASE - 1) * phases,
             "{case}: {flapping:?}"
         );
-        assert!(
-            well.down == 0 && (least..most).contains(&well.up),
-            "{case}: {well:?}"
-        );
-        assert!(
-            (3 * PHASE * (phases - 1)..well.up).contains(&late.up),
-            "{case}: {late:?}"
-        );
+        assert!(well.down == 0 && (least..most).contains(&well.up), "{case}: {well:?}");
+        assert!((3 * PHASE * (phases - 1)..well.up).contains(&late.up), "{case}: {late:?}");
     });
 }
 
@@ -157,17 +119,11 @@ fn events_are_found_in_order_and_by_the_time_that_the_clock_showed() {
         for &error in errors {
             let shown = now().saturating_add_signed(error);
             let expected = errors.iter().filter(|&&other| other == error).count();
-            assert_eq!(
-                deaths(shown - 600_000..shown + 1).len(),
-                expected,
-                "{case}: {error}"
-            );
+            assert_eq!(deaths(shown - 600_000..shown + 1).len(), expected, "{case}: {error}");
         }
         let was_set_back = !errors.is_sorted();
         assert_eq!(
-            live.extensions
-                .board::<crate::HistoryBoard>()
-                .is_in_order_since(0),
+            live.extensions.board::<crate::HistoryBoard>().is_in_order_since(0),
             !was_set_back,
             "{case}"
         );

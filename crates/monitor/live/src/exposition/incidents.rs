@@ -53,11 +53,7 @@ pub(super) fn write(
         // Without it the first wave has the labels that release 0.2.0 gave it.
         let wave = (headline.wave > 0).then(|| (WAVE.into(), headline.wave.to_string().into()));
         text.labels(&shared.chain(wave).collect::<Vec<_>>());
-        text.number(if headline.ended.is_some() {
-            0
-        } else {
-            incident.affected.max(1)
-        });
+        text.number(if headline.ended.is_some() { 0 } else { incident.affected.max(1) });
         text.end()?;
     }
     text.family(
@@ -77,10 +73,7 @@ pub(super) fn write(
         "Hosts that an open incident affects now, with its sentence in the label text.",
     );
     // By the value, the rules prefer the monitor of a cluster that sees the worst.
-    for incident in incidents
-        .iter()
-        .filter(|incident| incident.headline.ended.is_none())
-    {
+    for incident in incidents.iter().filter(|incident| incident.headline.ended.is_none()) {
         let sentence = live.alert_text(incident);
         let labels = [("id", &*incident.headline.id), ("text", &*sentence)];
         text.sample(TEXT, labels, incident.affected.into())?;

@@ -17,11 +17,7 @@ pub(super) fn write(
     now: u64,
 ) -> io::Result<()> {
     let name = "heartprobe_monitor_info";
-    text.family(
-        name,
-        "gauge",
-        "1; the identity of the cluster or lone monitor.",
-    );
+    text.family(name, "gauge", "1; the identity of the cluster or lone monitor.");
     text.sample(name, [(IDENTITY, identity)], 1)?;
 
     let name = "heartprobe_monitor_working_timestamp_seconds";

@@ -37,17 +37,11 @@ pub(super) fn write_down_times(text: &mut Text<'_>, overview: &Overview<'_>) -> 
     let own = &overview.own;
     let mut hosts = match own.fleet.detail {
         Detail::Groups => Vec::new(),
-        _ => own
-            .live
-            .published
-            .verdicts
-            .other_than_up(own.fleet.targets.len()),
+        _ => own.live.published.verdicts.other_than_up(own.fleet.targets.len()),
     };
     hosts.retain(|&host| match own.verdict(host).state() {
         State::Dead => own.fleet.target(host).is_some(),
-        State::Unknown => overview
-            .in_whole(host)
-            .is_some_and(|host| is_cut_off(overview, host)),
+        State::Unknown => overview.in_whole(host).is_some_and(|host| is_cut_off(overview, host)),
         _ => false,
     });
     if hosts.len() > MAX_DOWN_TIMES {

@@ -104,9 +104,7 @@ pub(super) fn write(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<
     let (mut names, mut services) = (Vec::new(), Vec::new());
     let shown = shown(snapshot);
     let shown = shown.chunks(PREFETCHED).flat_map(|batch| {
-        let hosts = batch
-            .iter()
-            .map(|&index| Some(fleet.service(index)?.target));
+        let hosts = batch.iter().map(|&index| Some(fleet.service(index)?.target));
         snapshot.prefetch(hosts.flatten());
         batch.iter().copied()
     });

@@ -52,10 +52,7 @@ pub(super) const PER_TARGET: [PerTarget; 17] = [
         help: "1 while the target lives but loses too many pings, else 0.",
         kept: Kept::Lossy,
         value: |reading| {
-            reading
-                .class
-                .pinged
-                .then(|| SampleValue::Number(reading.is_lossy().into()))
+            reading.class.pinged.then(|| SampleValue::Number(reading.is_lossy().into()))
         },
     },
     PerTarget {
@@ -153,9 +150,7 @@ pub(super) const PER_TARGET: [PerTarget; 17] = [
         help: "One-way delay from the host; missing if the clocks cannot tell.",
         kept: Kept::None,
         value: |reading| {
-            reading
-                .one_way_delays()
-                .map(|one_way_delays| SampleValue::Seconds(one_way_delays.back))
+            reading.one_way_delays().map(|one_way_delays| SampleValue::Seconds(one_way_delays.back))
         },
     },
 ];
@@ -174,11 +169,7 @@ pub(super) const SPARSE: [PerTarget; 7] = [
         kind: "gauge",
         help: "Share of the last pings lost by the worst path; missing if all paths are alike.",
         kept: Kept::All,
-        value: |reading| {
-            reading
-                .worst_path()
-                .map(|worst| SampleValue::Ratio(worst.loss))
-        },
+        value: |reading| reading.worst_path().map(|worst| SampleValue::Ratio(worst.loss)),
     },
     PerTarget {
         name: "heartprobe_target_path_source_port",
@@ -210,11 +201,7 @@ pub(super) const SPARSE: [PerTarget; 7] = [
         help: "Fraction of the last 60 pings that a lossy target lost; else missing.",
         kept: Kept::All,
         value: |reading| {
-            reading
-                .loss()
-                .ratio()
-                .filter(|_| reading.is_lossy())
-                .map(SampleValue::Ratio)
+            reading.loss().ratio().filter(|_| reading.is_lossy()).map(SampleValue::Ratio)
         },
     },
     PerTarget {

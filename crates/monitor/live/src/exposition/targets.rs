@@ -30,12 +30,7 @@ pub(super) fn write(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<
     let fleet = &snapshot.fleet;
     let has_certificates =
         fleet.detail != Detail::Groups && fleet.classes.iter().any(|class| class.http.is_some());
-    write_family(
-        text,
-        snapshot,
-        &CERTIFICATE,
-        (!has_certificates).then_some(&[]),
-    )
+    write_family(text, snapshot, &CERTIFICATE, (!has_certificates).then_some(&[]))
 }
 
 fn write_all(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<()> {

@@ -24,35 +24,17 @@ fn incident_has_one_series_with_the_labels_of_its_scope() {
     let [open, mut recovering, mut ended] = ["open", "recovering", "ended"].map(incident);
     recovering.affected = 0;
     ended.headline.ended = Some(heartprobe_os::clock::unix_millis());
-    sample
-        .live
-        .incidents
-        .publish(vec![open.into(), recovering.into()], vec![ended.into()]);
+    sample.live.incidents.publish(vec![open.into(), recovering.into()], vec![ended.into()]);
     let series = &parse(&text(&sample))["heartprobe_incident_affected"].series;
-    assert_eq!(
-        series
-            .iter()
-            .map(|series| series.2 as u32)
-            .collect::<Vec<_>>(),
-        [80, 1, 0]
-    );
+    assert_eq!(series.iter().map(|series| series.2 as u32).collect::<Vec<_>>(), [80, 1, 0]);
     assert_eq!(
         series[0].1,
         "cause=behind tor-r7,exported_kind=edge,id=open,kind=down,rack=r7,scope=rack=r7,severity=critical,since=04:26 UTC,\
          site=fra \"1\",total=81,url=http://mon-1:9862/incidents/open"
     );
     let texts = &parse(&text(&sample))["heartprobe_incident_text"].series;
-    assert_eq!(
-        texts
-            .iter()
-            .map(|series| series.2 as u32)
-            .collect::<Vec<_>>(),
-        [80, 0]
-    );
-    assert_eq!(
-        texts[0].1,
-        format!("id=open,text={}", incident("open").summary)
-    );
+    assert_eq!(texts.iter().map(|series| series.2 as u32).collect::<Vec<_>>(), [80, 0]);
+    assert_eq!(texts[0].1, format!("id=open,text={}", incident("open").summary));
 }
 
 #[test]
@@ -63,10 +45,7 @@ fn open_incident_is_reported_with_the_identity_and_time_of_its_working_monitor()
     slow.headline.kind = heartprobe_incident_types::IncidentKind::Slow;
     slow.headline.facts.slower_than_usual = true;
     ended.headline.ended = Some(clock::unix_millis());
-    sample
-        .live
-        .incidents
-        .publish(vec![slow.into()], vec![ended.into()]);
+    sample.live.incidents.publish(vec![slow.into()], vec![ended.into()]);
     assert!(parse(&text(&sample))[WORKING].series.is_empty());
 
     sample.metrics.fitness.set(0, |_| false);
@@ -89,11 +68,7 @@ fn rtt_histogram_is_served_for_each_target() {
     fleet.classes[0].own_histogram = true;
     sample.live.fleet.store(Arc::new(fleet));
     for pong in [(1, 120_000), (2, 95_123)] {
-        sample
-            .live
-            .observed
-            .rtt_histograms
-            .observe(TargetIndex(0), pong);
+        sample.live.observed.rtt_histograms.observe(TargetIndex(0), pong);
     }
     let text = text(&sample);
     let name = "heartprobe_target_rtt_histogram_seconds";
@@ -102,17 +77,10 @@ fn rtt_histogram_is_served_for_each_target() {
     assert_eq!(lines.len(), SERIES_PER_HISTOGRAM);
     for (le, count) in [("0.00008", 0), ("0.0001", 1), ("0.000125", 2), ("+Inf", 2)] {
         let end = format!(",le=\"{le}\"}} {count}");
-        assert!(
-            lines.iter().any(|line| line.ends_with(&end)),
-            "{end}\n{lines:#?}"
-        );
+        assert!(lines.iter().any(|line| line.ends_with(&end)), "{end}\n{lines:#?}");
     }
     let histograms = &parse(&text)[name];
-    assert_eq!(
-        histograms.series.len(),
-        3 * lines.len(),
-        "of the three targets of that class"
-    );
+    assert_eq!(histograms.series.len(), 3 * lines.len(), "of the three targets of that class");
 }
 
 #[test]
@@ -125,9 +93,8 @@ fn detail_decides_which_targets_have_series() {
         let text = text(&sample);
         assert!(text.contains("heartprobe_targets{group=\"web\",state=\"up\"} "));
         let of_state = text.lines().filter_map(|line| {
-            let (_, rest) = line
-                .strip_prefix("heartprobe_target_state{")?
-                .split_once("target=\"")?;
+            let (_, rest) =
+                line.strip_prefix("heartprobe_target_state{")?.split_once("target=\"")?;
             rest.split_once('"').map(|(target, _)| target.to_owned())
         });
         of_state.collect::<Vec<_>>()
@@ -142,21 +109,11 @@ fn detail_decides_which_targets_have_series() {
 #[test]
 fn only_lasting_disagreement_has_a_series() {
     let sample = sample();
-    sample
-        .live
-        .published
-        .disputes
-        .set(TargetIndex(0), Some("mon-2".into()), Moment(0));
+    sample.live.published.disputes.set(TargetIndex(0), Some("mon-2".into()), Moment(0));
     // This one has just started.
-    sample
-        .live
-        .published
-        .disputes
-        .set(TargetIndex(4), Some("mon-2".into()), Moment(u64::MAX));
+    sample.live.published.disputes.set(TargetIndex(4), Some("mon-2".into()), Moment(u64::MAX));
     let text = text(&sample);
-    let series = text
-        .lines()
-        .filter(|line| line.starts_with("heartprobe_target_disputed{"));
+    let series = text.lines().filter(|line| line.starts_with("heartprobe_target_disputed{"));
     let series: Vec<_> = series.collect();
     assert_eq!(series.len(), 1, "{series:?}");
     assert!(series[0].contains("target=\"web-1.example.org\""));
@@ -181,25 +138,14 @@ fn parse(text: &str) -> HashMap<String, Family> {
             let kind = lines.next().unwrap().strip_prefix("# TYPE ").expect(line);
             let (typed, kind) = kind.split_once(' ').unwrap();
             assert_eq!(name, typed);
-            let family = Family {
-                kind: kind.to_owned(),
-                series: Vec::new(),
-            };
-            assert!(
-                families.insert(name.to_owned(), family).is_none(),
-                "{name} comes twice"
-            );
+            let family = Family { kind: kind.to_owned(), series: Vec::new() };
+            assert!(families.insert(name.to_owned(), family).is_none(), "{name} comes twice");
             name.clone_into(&mut current);
             continue;
         }
-        let family = families
-            .get_mut(&current)
-            .expect("a type before the first sample");
-        let parse::sample::Sample {
-            name,
-            labels,
-            value,
-        } = parse::sample::Sample::parse(line).expect(line);
+        let family = families.get_mut(&current).expect("a type before the first sample");
+        let parse::sample::Sample { name, labels, value } =
+            parse::sample::Sample::parse(line).expect(line);
         let part = name.strip_prefix(&current).expect(line);
         match family.kind.as_str() {
             "histogram" => assert!(["_bucket", "_sum", "_count"].contains(&part), "{line}"),
@@ -207,16 +153,11 @@ fn parse(text: &str) -> HashMap<String, Family> {
             "gauge" => assert!(part.is_empty() && !name.ends_with("_total"), "{line}"),
             kind => panic!("{kind}"),
         }
-        let mut labels: Vec<_> = labels
-            .iter()
-            .map(|(name, value)| format!("{name}={value}"))
-            .collect();
+        let mut labels: Vec<_> =
+            labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
         labels.sort();
         let series = (part.to_owned(), labels.join(","), value);
-        let twice = family
-            .series
-            .iter()
-            .any(|(p, l, _)| (p, l) == (&series.0, &series.1));
+        let twice = family.series.iter().any(|(p, l, _)| (p, l) == (&series.0, &series.1));
         assert!(!twice, "{line}");
         family.series.push(series);
     }
@@ -228,10 +169,7 @@ fn text_follows_the_exposition_format() {
     let families = parse(&text(&sample()));
     assert_eq!(families["heartprobe_target_up"].series.len(), 4);
     assert_eq!(families["heartprobe_target_rtt_seconds"].series.len(), 3);
-    assert_eq!(
-        families["heartprobe_targets"].series.len(),
-        2 * State::ALL.len()
-    );
+    assert_eq!(families["heartprobe_targets"].series.len(), 2 * State::ALL.len());
 }
 
 #[test]
@@ -262,20 +200,14 @@ fn empty_fleet_has_metrics() {
     };
     let families = parse(&text(&exporter));
     assert!(families["heartprobe_target_up"].series.is_empty());
-    assert_eq!(
-        families["heartprobe_pongs_total"].series.len(),
-        Fate::ALL.len()
-    );
+    assert_eq!(families["heartprobe_pongs_total"].series.len(), Fate::ALL.len());
 }
 
 #[test]
 fn large_outage_has_few_series_for_each_host() {
     let count = 60_000_usize;
     let target = |number: usize| {
-        Some(Target {
-            name: Name::Given(format!("h{number}").into()),
-            ..Target::default()
-        })
+        Some(Target { name: Name::Given(format!("h{number}").into()), ..Target::default() })
     };
     let fleet = Fleet {
         detail: Detail::Exceptions,
@@ -285,52 +217,31 @@ fn large_outage_has_few_series_for_each_host() {
     live.fleet.store(fleet.into());
     let slow = TargetIndex(count as u32 - 1);
     for index in (0..count as u32).map(TargetIndex) {
-        let state = if index == slow {
-            State::Overloaded
-        } else {
-            State::Dead
-        };
+        let state = if index == slow { State::Overloaded } else { State::Dead };
         live.published.verdicts.set(
             index,
-            Verdict::new(
-                state,
-                &Cause::Missed(3),
-                Moment(u64::from(index.0 / 59_000) << 30),
-            ),
+            Verdict::new(state, &Cause::Missed(3), Moment(u64::from(index.0 / 59_000) << 30)),
         );
     }
-    let text = text(&Exporter {
-        live: live.into(),
-        ..sample()
-    });
-    let series = |family: &str| {
-        text.lines()
-            .filter(|line| line.starts_with(family))
-            .collect::<Vec<_>>()
-    };
+    let text = text(&Exporter { live: live.into(), ..sample() });
+    let series =
+        |family: &str| text.lines().filter(|line| line.starts_with(family)).collect::<Vec<_>>();
     assert_eq!(series("heartprobe_target_up{").len(), count);
     assert_eq!(series("heartprobe_target_state{").len(), count);
-    assert_eq!(
-        series("heartprobe_abridged_targets"),
-        ["heartprobe_abridged_targets 55000"]
-    );
+    assert_eq!(series("heartprobe_abridged_targets"), ["heartprobe_abridged_targets 55000"]);
     let newest = series("heartprobe_target_down_seconds{");
     assert_eq!(newest.len(), 1_000);
     assert!(newest[999].contains("h59998"), "{}", newest[999]);
     let pings = series("heartprobe_target_pings_total{");
     assert_eq!(pings.len(), exceptions::MAX_COMPLETE);
-    assert!(
-        pings.last().unwrap().contains(&format!("\"h{}\"", slow.0)),
-        "it answers"
-    );
+    assert!(pings.last().unwrap().contains(&format!("\"h{}\"", slow.0)), "it answers");
 }
 
 #[test]
 fn held_host_is_cut_off_but_host_of_a_blind_monitor_is_not() {
-    for (cause, is_down) in [
-        (Cause::MassFailure(Arc::default()), true),
-        (Cause::PingsUnsent, false),
-    ] {
+    for (cause, is_down) in
+        [(Cause::MassFailure(Arc::default()), true), (Cause::PingsUnsent, false)]
+    {
         let sample = sample();
         let unknown = Verdict::new(State::Unknown, &cause, Moment(0));
         sample.live.published.verdicts.set(TargetIndex(0), unknown);

@@ -26,17 +26,7 @@ impl<'a> Text<'a> {
 
     /// Begins a family. All its samples must follow.
     pub fn family(&mut self, name: &str, kind: &str, help: &str) {
-        let lines = [
-            "# HELP ",
-            name,
-            " ",
-            help,
-            "\n# TYPE ",
-            name,
-            " ",
-            kind,
-            "\n",
-        ];
+        let lines = ["# HELP ", name, " ", help, "\n# TYPE ", name, " ", kind, "\n"];
         for part in lines {
             self.push(part.as_bytes());
         }
@@ -70,8 +60,7 @@ impl<'a> Text<'a> {
     #[inline]
     pub fn number(&mut self, number: impl itoa::Integer) {
         let mut digits = itoa::Buffer::new();
-        self.buffer
-            .extend_from_slice(digits.format(number).as_bytes());
+        self.buffer.extend_from_slice(digits.format(number).as_bytes());
     }
 
     /// Adds the value of a `target` label, escaped.
@@ -175,10 +164,7 @@ pub fn label(line: &mut Vec<u8>, name: &str, value: &str) {
 
 /// Appends the value of a label. Backslash, quote and line feed are escaped.
 pub(super) fn escape(line: &mut Vec<u8>, value: &str) {
-    if !value
-        .bytes()
-        .any(|byte| matches!(byte, b'\\' | b'"' | b'\n'))
-    {
+    if !value.bytes().any(|byte| matches!(byte, b'\\' | b'"' | b'\n')) {
         return line.extend_from_slice(value.as_bytes());
     }
     for &byte in value.as_bytes() {

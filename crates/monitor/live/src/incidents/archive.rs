@@ -40,18 +40,10 @@ fn files(folder: &Path) -> io::Result<BTreeMap<u64, PathBuf>> {
         entries => entries?,
     };
     let numbered = |file: PathBuf| {
-        let number = file
-            .file_name()?
-            .to_str()?
-            .split('.')
-            .nth(1)?
-            .parse()
-            .unwrap_or(0);
+        let number = file.file_name()?.to_str()?.split('.').nth(1)?.parse().unwrap_or(0);
         (file == path(folder, number)).then_some((number, file))
     };
-    Ok(entries
-        .filter_map(|entry| numbered(entry.ok()?.path()))
-        .collect())
+    Ok(entries.filter_map(|entry| numbered(entry.ok()?.path())).collect())
 }
 
 /// Makes room for a new file.
@@ -63,9 +55,7 @@ fn rotate(folder: &Path, max_bytes: u64) -> io::Result<()> {
     for (&number, file) in files.range(..free.unwrap_or(last)).rev() {
         fs::rename(file, path(folder, number + 1))?;
     }
-    files
-        .range(last + 1..)
-        .try_for_each(|(_, file)| fs::remove_file(file))
+    files.range(last + 1..).try_for_each(|(_, file)| fs::remove_file(file))
 }
 
 /// Appends incidents, and drops the oldest ones beyond about `max_bytes`.
@@ -142,12 +132,7 @@ pub fn describe_dropped(folder: &Path, since: u64) -> io::Result<Option<String>>
     let first = BufReader::new(File::open(oldest)?)
         .split(b'\n')
         .map_while(Result::ok)
-        .find_map(|line| {
-            serde_json::from_slice::<Incident>(&line)
-                .ok()?
-                .headline
-                .ended
-        });
+        .find_map(|line| serde_json::from_slice::<Incident>(&line).ok()?.headline.ended);
     Ok(first.filter(|&first| since < first).map(|first| {
         format!(
             "incidents that ended before {} may be missing, because --storage.retention.size limits how many are kept",
@@ -172,10 +157,7 @@ fn visit(
             text => text?,
         };
         let (mut damage, mut latest) = (None, None);
-        for line in text
-            .rsplit(|&byte| byte == b'\n')
-            .filter(|line| !line.is_empty())
-        {
+        for line in text.rsplit(|&byte| byte == b'\n').filter(|line| !line.is_empty()) {
             let line =
                 match serde_json::from_slice::<Incident>(line) {
                     Ok(mut incident) => {
@@ -206,20 +188,14 @@ mod tests {
 
     fn ids(folder: &Path) -> Vec<String> {
         let found = find(folder, 0, 10, |_| true).unwrap();
-        found
-            .iter()
-            .map(|incident| incident.headline.id.clone())
-            .collect()
+        found.iter().map(|incident| incident.headline.id.clone()).collect()
     }
 
     #[test]
     fn record_that_was_cut_off_spoils_no_other() {
         let folder = tempfile::tempdir().unwrap();
         append(folder.path(), &["a", "b"].map(|id| incident(id).into()), 0).unwrap();
-        let file = File::options()
-            .write(true)
-            .open(path(folder.path(), 0))
-            .unwrap();
+        let file = File::options().write(true).open(path(folder.path(), 0)).unwrap();
         file.set_len(file.metadata().unwrap().len() - 5).unwrap();
         append(folder.path(), &[incident("c").into()], 0).unwrap();
         assert_eq!(ids(folder.path()), ["c", "a"]);
@@ -234,11 +210,7 @@ mod tests {
             incident.into()
         });
         append(folder.path(), &ended, 0).unwrap();
-        let is_affected = |since| {
-            !damage_in(folder.path(), &(since..5_000))
-                .unwrap()
-                .is_empty()
-        };
+        let is_affected = |since| !damage_in(folder.path(), &(since..5_000)).unwrap().is_empty();
         assert!(!is_affected(0));
         let file = path(folder.path(), 0);
         let text = fs::read_to_string(&file).unwrap();

@@ -132,11 +132,7 @@ impl IncidentReport {
 
     /// Returns whether it is about a fault of the monitor, or about a group as a whole.
     pub fn is_without_hosts(&self) -> bool {
-        match self
-            .scope
-            .strip_prefix("unwatched=")
-            .and_then(|id| id.split('/').next())
-        {
+        match self.scope.strip_prefix("unwatched=").and_then(|id| id.split('/').next()) {
             Some(cause) => !matches!(cause, "unreachable" | "unresolved" | "stale-address"),
             None => self.total == 0 && self.scope.starts_with("group="),
         }
@@ -171,9 +167,7 @@ impl From<&Incident> for IncidentReport {
             severity: headline.severity,
             affected: incident.affected,
             peak: incident.peak,
-            total: headline
-                .short_group()
-                .map_or(headline.total.max(incident.peak), |_| 0),
+            total: headline.short_group().map_or(headline.total.max(incident.peak), |_| 0),
             withdrawn: incident.withdrawn,
             wave: headline.wave,
             relapses: incident.relapses(),
@@ -198,10 +192,7 @@ impl From<&Incident> for IncidentReport {
             since: rfc3339(headline.since),
             until: incident.until().map(rfc3339),
             onset: incident.onset.map(|onset| onset.name().to_owned()),
-            ending: incident
-                .recovered
-                .and(incident.ending)
-                .map(|ending| ending.name().to_owned()),
+            ending: incident.recovered.and(incident.ending).map(|ending| ending.name().to_owned()),
             ended: headline.ended.map(rfc3339),
             evidence: incident.evidence.clone(),
             follows: incident.follows.clone(),
@@ -209,11 +200,7 @@ impl From<&Incident> for IncidentReport {
             tried: None,
             mesh: path.map(|scope| match scope {
                 MeshScope::Zones(zones) => zones.each_ref().map(|zone| {
-                    if zone.is_empty() {
-                        String::new()
-                    } else {
-                        MeshScope::zone_text(zone)
-                    }
+                    if zone.is_empty() { String::new() } else { MeshScope::zone_text(zone) }
                 }),
                 MeshScope::Host(_) | MeshScope::Backbone(_) => Default::default(),
             }),

@@ -39,10 +39,7 @@ impl Hosts {
     pub fn parse(text: &str, fleet: &Fleet) -> Result<Self, HostsError> {
         let labels = |labels: &[(&str, &str)]| {
             Self::Labels(
-                labels
-                    .iter()
-                    .map(|&(name, value)| (name.to_owned(), value.to_owned()))
-                    .collect(),
+                labels.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect(),
             )
         };
         let named = fleet.named(text).into_iter();
@@ -54,11 +51,7 @@ impl Hosts {
                 let id = fleet.id_of(target);
                 // `NAME@ADDRESS` stays with that address, whichever host has the name later.
                 let full = format!("{}@{}", id.target, target.endpoint());
-                let name = if text.ends_with(&full) {
-                    &*full
-                } else {
-                    &*id.target
-                };
+                let name = if text.ends_with(&full) { &*full } else { &*id.target };
                 return Ok(labels(&[("group", &*id.group), ("target", name)]));
             }
             _ => return Ok(labels(&[("target", text)])),
@@ -77,12 +70,9 @@ impl Hosts {
         })?;
         let is_plain = |one: &selector::Condition<'_>| one.operator == "=" && one.name != "network";
         Ok(match selector::parse(text) {
-            Ok(conditions) if conditions.iter().all(is_plain) => labels(
-                &conditions
-                    .iter()
-                    .map(|one| (one.name, &*one.value))
-                    .collect::<Vec<_>>(),
-            ),
+            Ok(conditions) if conditions.iter().all(is_plain) => {
+                labels(&conditions.iter().map(|one| (one.name, &*one.value)).collect::<Vec<_>>())
+            }
             _ => Self::Selector(matchers),
         })
     }
@@ -95,19 +85,11 @@ impl Hosts {
         let (hosts, selector) = match self {
             Self::Labels(labels) => {
                 let selector = LabelMatchers::of_labels(&labels);
-                (
-                    describe(&labels),
-                    selector.map_err(|error| HostsError::Selector(error.into()))?,
-                )
+                (describe(&labels), selector.map_err(|error| HostsError::Selector(error.into()))?)
             }
             Self::Selector(selector) => (selector.to_string(), selector),
         };
-        Ok(Plan {
-            hosts,
-            selector,
-            repeat,
-            is_immediate: false,
-        })
+        Ok(Plan { hosts, selector, repeat, is_immediate: false })
     }
 }
 
@@ -133,9 +115,7 @@ impl SelectorDoubt {
         let text = selector.to_string();
         let conditions = selector::parse(&text).ok()?;
         let names = || {
-            let labels = fleet
-                .iter()
-                .flat_map(|(_, target)| fleet.all_labels_of(target));
+            let labels = fleet.iter().flat_map(|(_, target)| fleet.all_labels_of(target));
             let built_in = ["group", "target", "network"].into_iter();
             built_in.chain(labels.map(|(name, _)| &**name))
         };
@@ -152,9 +132,8 @@ impl SelectorDoubt {
         }
         let mut search = TargetSearch::new(fleet);
         // `NAME!=` asks for a label to exist, which it may well do everywhere.
-        let mut negated = conditions
-            .iter()
-            .filter(|one| one.operator.starts_with('!') && !one.value.is_empty());
+        let mut negated =
+            conditions.iter().filter(|one| one.operator.starts_with('!') && !one.value.is_empty());
         let useless = negated.find(|one| {
             let operator = if one.operator == "!~" { "=~" } else { "=" };
             let value = serde_json::Value::from(&*one.value);
@@ -170,15 +149,10 @@ impl SelectorDoubt {
 
 /// Returns `GROUP/TARGET`, or labels as a selector.
 pub(super) fn describe(labels: &BTreeMap<String, String>) -> String {
-    if let ([Some(group), Some(target)], 2) = (
-        ["group", "target"].map(|name| labels.get(name)),
-        labels.len(),
-    ) {
+    if let ([Some(group), Some(target)], 2) =
+        (["group", "target"].map(|name| labels.get(name)), labels.len())
+    {
         return format!("{group}/{target}");
     }
-    labels
-        .iter()
-        .map(|(name, value)| format!("{name}={value}"))
-        .collect::<Vec<_>>()
-        .join(",")
+    labels.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(",")
 }

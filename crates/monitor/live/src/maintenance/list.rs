@@ -85,20 +85,13 @@ impl MaintenanceWindow {
 
     /// Returns the id, which for a part of a list is that of the whole list.
     pub fn whole_id(&self) -> &str {
-        if self.list.is_some() {
-            self.series()
-        } else {
-            &self.id
-        }
+        if self.list.is_some() { self.series() } else { &self.id }
     }
 
     /// Returns the entry that ends this window at `now`.
     #[must_use]
     pub fn ended_at(&self, now: SystemTime) -> Self {
-        let mut ended = Self {
-            ended: true,
-            ..self.clone()
-        };
+        let mut ended = Self { ended: true, ..self.clone() };
         if let Some(list) = &mut ended.list {
             list.keys = Vec::new();
             ended.until = self.until.min(now + END_KEPT);
@@ -113,22 +106,14 @@ impl MaintenanceWindow {
         now: SystemTime,
     ) -> Option<Arc<Self>> {
         let list = self.list.as_ref()?;
-        let keys: Vec<_> = list
-            .keys
-            .iter()
-            .copied()
-            .filter(|&key| stays(key))
-            .collect();
+        let keys: Vec<_> = list.keys.iter().copied().filter(|&key| stays(key)).collect();
         if keys.len() == list.keys.len() {
             return None;
         }
         Some(Arc::new(if keys.is_empty() {
             self.ended_at(now)
         } else {
-            Self {
-                list: Some(list.with_keys(keys).into()),
-                ..self.clone()
-            }
+            Self { list: Some(list.with_keys(keys).into()), ..self.clone() }
         }))
     }
 }

@@ -32,10 +32,7 @@ fn fleet() -> Arc<Fleet> {
         target("rack=r1,b", 1, "r3"),
         target("spare ", 1, "r3"),
     ];
-    let class = |group| Class {
-        group,
-        ..Class::default()
-    };
+    let class = |group| Class { group, ..Class::default() };
     Arc::new(Fleet {
         groups: vec![group("web"), group("db")],
         classes: vec![class(0), class(1)],
@@ -89,10 +86,7 @@ fn target_group_or_labels_select_targets() {
         let planned =
             MaintenanceWindow::planned(String::new(), plan, String::new(), UNIX_EPOCH, None);
         for window in [window("a", hosts, HOUR), planned] {
-            let targets: Vec<_> = window
-                .targets(&mut TargetSearch::new(&fleet))
-                .iter()
-                .collect();
+            let targets: Vec<_> = window.targets(&mut TargetSearch::new(&fleet)).iter().collect();
             assert_eq!(targets, expected, "{hosts}");
         }
     }
@@ -104,10 +98,7 @@ fn target_group_or_labels_select_targets() {
 #[test]
 fn posix_zone_is_saved_where_older_monitors_ignore_it() {
     let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
-    let repeat = Repeat {
-        cron: Recurrence::parse("0 2 * * *", zone).unwrap(),
-        duration: HOUR,
-    };
+    let repeat = Repeat { cron: Recurrence::parse("0 2 * * *", zone).unwrap(), duration: HOUR };
     let written = serde_json::to_value(&repeat).unwrap();
     assert!(written["time_zone"].is_null());
     assert_eq!(serde_json::from_value::<Repeat>(written).unwrap(), repeat);
@@ -115,14 +106,9 @@ fn posix_zone_is_saved_where_older_monitors_ignore_it() {
 
 /// Returns a window from 02:00 to 04:00 UTC of each day.
 fn nightly() -> MaintenanceWindow {
-    let repeat = Repeat {
-        cron: Recurrence::parse("0 2 * * *", TimeZone::UTC).unwrap(),
-        duration: 2 * HOUR,
-    };
-    let plan = Hosts::parse("web", &fleet())
-        .unwrap()
-        .plan(Some(repeat))
-        .unwrap();
+    let repeat =
+        Repeat { cron: Recurrence::parse("0 2 * * *", TimeZone::UTC).unwrap(), duration: 2 * HOUR };
+    let plan = Hosts::parse("web", &fleet()).unwrap().plan(Some(repeat)).unwrap();
     MaintenanceWindow::planned("nightly".into(), plan, "patches".into(), UNIX_EPOCH, None)
 }
 
@@ -138,24 +124,15 @@ fn recurring_window_holds_each_night_and_one_night_can_be_ended() {
     };
     assert_eq!(hours(), [2, 3, 26, 27]);
     let tonight = maintenance.upcoming(midnight).remove(0);
-    assert_eq!(
-        (tonight.series(), tonight.since),
-        ("nightly", midnight + 2 * HOUR)
-    );
-    assert!(maintenance.add(MaintenanceWindow {
-        ended: true,
-        ..tonight
-    }));
+    assert_eq!((tonight.series(), tonight.since), ("nightly", midnight + 2 * HOUR));
+    assert!(maintenance.add(MaintenanceWindow { ended: true, ..tonight }));
     assert_eq!(hours(), [26, 27]);
 }
 
 #[test]
 fn later_window_waits_for_its_time() {
     let (maintenance, now) = (Maintenance::default(), SystemTime::now());
-    maintenance.add(MaintenanceWindow {
-        since: now + HOUR,
-        ..window("a", "rack!=r1", 2 * HOUR)
-    });
+    maintenance.add(MaintenanceWindow { since: now + HOUR, ..window("a", "rack!=r1", 2 * HOUR) });
     assert_eq!(
         [0, 3, 5].map(|halves| maintenance.current_at(now + HOUR / 2 * halves).len()),
         [0, 1, 0]
@@ -165,19 +142,9 @@ fn later_window_waits_for_its_time() {
 #[test]
 fn older_monitors_silence_no_host_for_a_plan_and_cannot_spoil_it() {
     let written = serde_json::to_string(&nightly()).unwrap();
-    assert_eq!(
-        serde_json::from_str::<MaintenanceWindow>(&written).unwrap(),
-        nightly()
-    );
-    let as_they_read_it = MaintenanceWindow {
-        plan: None,
-        ..nightly()
-    };
-    assert!(
-        as_they_read_it
-            .targets(&mut TargetSearch::new(&fleet()))
-            .is_empty()
-    );
+    assert_eq!(serde_json::from_str::<MaintenanceWindow>(&written).unwrap(), nightly());
+    let as_they_read_it = MaintenanceWindow { plan: None, ..nightly() };
+    assert!(as_they_read_it.targets(&mut TargetSearch::new(&fleet())).is_empty());
     assert!(!Maintenance::default().add(as_they_read_it));
 }
 
@@ -212,10 +179,7 @@ fn maintenance_expires_or_is_ended_for_good() {
     assert_eq!(number(&maintenance), 3);
     assert_eq!(maintenance.targets(&fleet)[&TargetIndex(0)].id, "b");
 
-    let ended = MaintenanceWindow {
-        ended: true,
-        ..whole.clone()
-    };
+    let ended = MaintenanceWindow { ended: true, ..whole.clone() };
     assert!(maintenance.add(ended));
     assert!(!maintenance.add(whole), "another monitor does not know yet");
     assert_eq!(number(&maintenance), 1);
@@ -230,12 +194,8 @@ fn number_of_entries_is_limited() {
     assert!((0..MOST_WINDOWS).all(add));
     assert!(!add(MOST_WINDOWS));
 
-    let end = |id: &str| {
-        maintenance.add(MaintenanceWindow {
-            ended: true,
-            ..window(id, "web", HOUR)
-        })
-    };
+    let end =
+        |id: &str| maintenance.add(MaintenanceWindow { ended: true, ..window(id, "web", HOUR) });
     assert!(end("7") && !end("unknown"));
     assert!(add(MOST_WINDOWS), "an ended one takes no room");
     assert!(!add(MOST_WINDOWS + 1));
@@ -263,8 +223,7 @@ fn known_dead(id: &str, hosts: &[u32]) -> MaintenanceWindow {
         keys: hosts.iter().copied().map(key).collect(),
         until_up: true,
     };
-    list.into_windows(id, "broken", SystemTime::now(), None)
-        .remove(0)
+    list.into_windows(id, "broken", SystemTime::now(), None).remove(0)
 }
 
 fn key(host: u32) -> u64 {
@@ -290,10 +249,7 @@ fn list_has_no_time_limit_and_no_monitor_brings_a_host_back() {
     maintenance.release(&[("a@0", [key(0)].into())].into());
     assert_eq!(covered(&maintenance), [1, 3]);
     assert!(!maintenance.add(whole.clone()));
-    assert!(
-        maintenance.add(known_dead("a", &[0, 3])),
-        "1 is up elsewhere"
-    );
+    assert!(maintenance.add(known_dead("a", &[0, 3])), "1 is up elsewhere");
     assert_eq!(covered(&maintenance), [3]);
 
     maintenance.release(&[("a@0", [key(3)].into())].into());
@@ -304,10 +260,7 @@ fn list_has_no_time_limit_and_no_monitor_brings_a_host_back() {
 
 #[test]
 fn older_monitors_silence_no_host_for_a_list_and_cannot_spoil_it() {
-    let as_they_read_it = MaintenanceWindow {
-        list: None,
-        ..known_dead("a", &[0])
-    };
+    let as_they_read_it = MaintenanceWindow { list: None, ..known_dead("a", &[0]) };
     let targets = as_they_read_it.targets(&mut TargetSearch::new(&fleet()));
     assert!(targets.is_empty());
     let maintenance = Maintenance::default();
@@ -321,10 +274,8 @@ fn older_monitors_silence_no_host_for_a_list_and_cannot_spoil_it() {
 fn parts_of_a_list_are_added_together_or_not_at_all() {
     let maintenance = Maintenance::default();
     let one = window("", "web", HOUR);
-    let others = (1..MOST_WINDOWS).map(|number| MaintenanceWindow {
-        id: number.to_string(),
-        ..one.clone()
-    });
+    let others =
+        (1..MOST_WINDOWS).map(|number| MaintenanceWindow { id: number.to_string(), ..one.clone() });
     assert!(maintenance.add_all(others.collect()));
     assert!(!maintenance.add_all(vec![known_dead("a", &[0]), known_dead("b", &[1])]));
     assert_eq!(maintenance.windows().len(), MOST_WINDOWS - 1);
@@ -360,11 +311,8 @@ fn after_step(hours: i64, window: MaintenanceWindow, since: i64, until: i64) -> 
         later @ 0.. => now + HOUR * later as u32,
         earlier => now - HOUR * earlier.unsigned_abs() as u32,
     };
-    let window = MaintenanceWindow {
-        since: before_step(since),
-        until: before_step(until),
-        ..window
-    };
+    let window =
+        MaintenanceWindow { since: before_step(since), until: before_step(until), ..window };
     maintenance.windows.send_replace([window.into()].into());
     *maintenance.clock_offset.lock().unwrap().as_mut().unwrap() -= hours * 3_600_000;
     maintenance
@@ -419,29 +367,14 @@ fn correction_after_a_boot_with_an_early_clock_does_not_prolong_a_saved_window()
 #[test]
 fn mistyped_conditions_are_found() {
     for (selector, expected) in [
-        (
-            "rakc!=r1",
-            r#"no target has a label "rakc"; did you mean rack?"#,
-        ),
-        (
-            "dc=ams,rakc!~r1|r2",
-            r#"no target has a label "rakc"; did you mean rack?"#,
-        ),
-        (
-            "owner=~.*",
-            r#"no target has a label "owner"; correct that condition, or leave it out"#,
-        ),
+        ("rakc!=r1", r#"no target has a label "rakc"; did you mean rack?"#),
+        ("dc=ams,rakc!~r1|r2", r#"no target has a label "rakc"; did you mean rack?"#),
+        ("owner=~.*", r#"no target has a label "owner"; correct that condition, or leave it out"#),
         ("rack!=r11", "rack!=r11 excludes no target; check its value"),
-        (
-            "rack!=r1,target!~wbe.*",
-            "target!~wbe.* excludes no target; check its value",
-        ),
+        ("rack!=r1,target!~wbe.*", "target!~wbe.* excludes no target; check its value"),
         ("rack!=r1,group!=db,target!~web.*,dc!=", ""),
     ] {
         let doubt = SelectorDoubt::find(&selector.to_owned().try_into().unwrap(), &fleet());
-        assert_eq!(
-            doubt.map(|doubt| doubt.to_string()).unwrap_or_default(),
-            expected
-        );
+        assert_eq!(doubt.map(|doubt| doubt.to_string()).unwrap_or_default(), expected);
     }
 }

@@ -95,10 +95,7 @@ impl TryFrom<WrittenRepeat> for Repeat {
             &written.cron,
             calendar::time_zone(written.time_zone.or(written.zone_rule).as_deref())?,
         )?;
-        Ok(Self {
-            cron,
-            duration: Duration::from_secs(written.seconds.into()),
-        })
+        Ok(Self { cron, duration: Duration::from_secs(written.seconds.into()) })
     }
 }
 
@@ -160,9 +157,7 @@ impl MaintenanceWindow {
 
     /// Returns the id without the suffix of an occurrence, or of a part of a list.
     pub fn series(&self) -> &str {
-        self.id
-            .rsplit_once('@')
-            .map_or(&self.id, |(series, _)| series)
+        self.id.rsplit_once('@').map_or(&self.id, |(series, _)| series)
     }
 
     /// Returns the occurrence that holds at `now`, or else the next one. Those of a recurring window have ids of their own, so each can be
@@ -204,10 +199,8 @@ impl MaintenanceWindow {
     /// overlap. An entry for each occurrence could exceed the limit of windows.
     pub fn end_of_overlapping(&self, now: SystemTime) -> Option<Self> {
         let Repeat { cron, duration } = self.repeat()?;
-        (cron.after(millis(self.since))? <= millis(now)).then(|| Self {
-            ended: true,
-            ..self.one_time(now, now + *duration)
-        })
+        (cron.after(millis(self.since))? <= millis(now))
+            .then(|| Self { ended: true, ..self.one_time(now, now + *duration) })
     }
 
     /// Returns the time in the id of an occurrence.
@@ -238,10 +231,7 @@ impl MaintenanceWindow {
                     labels.get(name).map(Into::into)
                 }) && is_known.get()
             }
-            (None, None) => self
-                .labels
-                .iter()
-                .all(|(name, value)| labels.get(name) == Some(value)),
+            (None, None) => self.labels.iter().all(|(name, value)| labels.get(name) == Some(value)),
         }
     }
 

@@ -11,10 +11,7 @@ use crate::{maintenance::HostList, snapshot::Live};
 const HOSTS: [&str; 10] = ["R", "AR", "BR", "aA", "bA", "cB", "dB", "xAB", "yAB", "zAB"];
 
 fn id(name: char) -> TargetId {
-    TargetId {
-        group: "all".into(),
-        target: name.to_string().into(),
-    }
+    TargetId { group: "all".into(), target: name.to_string().into() }
 }
 
 fn with_windows(parents: &str) -> Live {
@@ -25,10 +22,8 @@ fn with_windows(parents: &str) -> Live {
         ..Target::default()
     });
     let mut fleet = Fleet::of_group("all", targets.map(Some).collect());
-    let class = |host: &str| Class {
-        parents: host[1..].chars().map(id).collect(),
-        ..Class::default()
-    };
+    let class =
+        |host: &str| Class { parents: host[1..].chars().map(id).collect(), ..Class::default() };
     fleet.classes = HOSTS.map(class).into();
     live.fleet.store(fleet.into());
     let list = HostList {
@@ -37,10 +32,7 @@ fn with_windows(parents: &str) -> Live {
         until_up: false,
         service: None,
     };
-    assert!(
-        live.maintenance
-            .add_all(list.into_windows("a", "", UNIX_EPOCH, None))
-    );
+    assert!(live.maintenance.add_all(list.into_windows("a", "", UNIX_EPOCH, None)));
     live
 }
 
@@ -116,11 +108,9 @@ fn slowest_host_behind_the_parent_decides_how_long_a_cut_takes_to_show() {
 
 #[test]
 fn parent_that_announces_its_restart_cuts_hosts_off_like_a_dead_one() {
-    for (cause, expected) in [
-        (Cause::RestartAnnounced, true),
-        (Cause::Missed(2), false),
-        (Cause::KnownAlive, false),
-    ] {
+    for (cause, expected) in
+        [(Cause::RestartAnnounced, true), (Cause::Missed(2), false), (Cause::KnownAlive, false)]
+    {
         let (live, [switch, host]) = (with_windows("A"), [1, 3].map(TargetIndex));
         assert_eq!(covered(&live, 1, "", "ab"), "");
         let verdict = Verdict::new(State::Critical, &cause, Moment(0));
@@ -128,11 +118,7 @@ fn parent_that_announces_its_restart_cuts_hosts_off_like_a_dead_one() {
         let (overview, now) = (live.overview(), Moment(2_000_000_000));
         live.extensions.board::<CutBoard>().update(&overview, now);
         assert_eq!(overview.is_behind_dead_parent(host), expected, "{cause}");
-        assert_eq!(
-            ParentWindows::of(&overview).cover(&overview, host),
-            expected,
-            "{cause}"
-        );
+        assert_eq!(ParentWindows::of(&overview).cover(&overview, host), expected, "{cause}");
     }
 }
 
@@ -156,9 +142,6 @@ fn hosts_that_die_one_by_one_prove_no_cut() {
         row.set_received(1);
     }
     for count in 1..=7 {
-        assert_eq!(
-            covered(&live, 100 * count as u64, "R", &"ABabcdx"[..count]),
-            ""
-        );
+        assert_eq!(covered(&live, 100 * count as u64, "R", &"ABabcdx"[..count]), "");
     }
 }

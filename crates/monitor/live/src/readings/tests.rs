@@ -12,11 +12,9 @@ fn zombie_names_the_service_that_is_dead_now() {
     let up = verdict(State::Up, Cause::Beats, 9);
     let failed = verdict(State::Dead, reported(""), 5);
     let ended = verdict(State::Dead, Cause::SessionEnded, 6);
-    for (backup, db, expected) in [
-        (failed, up, reported("backup")),
-        (up, ended, silent("db")),
-        (up, failed, reported("db")),
-    ] {
+    for (backup, db, expected) in
+        [(failed, up, reported("backup")), (up, ended, silent("db")), (up, failed, reported("db"))]
+    {
         for cause in [reported("backup"), silent("backup")] {
             let zombie = verdict(State::Zombie, cause, 5);
             let services = [(backup, "backup".into()), (db, "db".into())];
@@ -45,18 +43,13 @@ fn zombie_names_all_its_dead_services() {
             [up, silent(9), silent(5)],
             "the host is reachable, but logship and app send no heartbeats",
         ),
-        (
-            [failed(5), failed(6), failed(7)],
-            "agent, app and logship reported failure",
-        ),
+        ([failed(5), failed(6), failed(7)], "agent, app and logship reported failure"),
         (
             [up, failed(5), silent(9)],
             "the host is reachable, but logship sends no heartbeats; app reported failure",
         ),
     ] {
-        let services = services
-            .into_iter()
-            .zip(["agent", "app", "logship"].map(Arc::from));
+        let services = services.into_iter().zip(["agent", "app", "logship"].map(Arc::from));
         let cause = cause_with_service(zombie, Probe::Heartprobe, services);
         assert_eq!(cause.to_string(), expected);
     }
@@ -64,12 +57,7 @@ fn zombie_names_all_its_dead_services() {
 
 #[test]
 fn one_way_delays_require_two_correct_clocks_and_recent_times() {
-    let group = Group {
-        name: "a".into(),
-        labels: [].into(),
-        gone: false,
-        min_up: None,
-    };
+    let group = Group { name: "a".into(), labels: [].into(), gone: false, min_up: None };
     let live = Live::new(Arc::new(Table::in_memory(1).unwrap()), 1, 1);
     live.fleet.store(Arc::new(Fleet {
         groups: vec![group],
@@ -79,19 +67,13 @@ fn one_way_delays_require_two_correct_clocks_and_recent_times() {
     }));
     let read = |is_synchronised| {
         let mut snapshot = live.snapshot();
-        snapshot.wall = RealtimeClock {
-            offset: 1_000_000,
-            is_synchronised,
-        };
+        snapshot.wall = RealtimeClock { offset: 1_000_000, is_synchronised };
         let reading = TargetReading::new(&snapshot, TargetIndex(0)).unwrap();
         (reading.clock_offset(), reading.one_way_delays())
     };
     assert_eq!(read(true), (None, None), "nothing was told");
 
-    let (row, clock) = (
-        &live.observed.table.rows()[0],
-        &live.observed.table.clocks()[0],
-    );
+    let (row, clock) = (&live.observed.table.rows()[0], &live.observed.table.clocks()[0]);
     let pong = |received| {
         let seq = row.open();
         row.record(seq, 900, false, u32::MAX, 0);
@@ -100,16 +82,10 @@ fn one_way_delays_require_two_correct_clocks_and_recent_times() {
         }
     };
     pong(1_000_050 + 300);
-    let one_way_delays = OneWayDelays {
-        forward: Duration::from_nanos(300),
-        back: Duration::from_nanos(600),
-    };
+    let one_way_delays =
+        OneWayDelays { forward: Duration::from_nanos(300), back: Duration::from_nanos(600) };
     assert_eq!(read(true), (Some(-150), Some(one_way_delays)));
-    assert_eq!(
-        read(false),
-        (Some(-150), None),
-        "this machine's clock is free"
-    );
+    assert_eq!(read(false), (Some(-150), None), "this machine's clock is free");
     pong(1_000_050 + 1_000);
     assert_eq!(read(true), (Some(550), None), "the way back is negative");
     pong(0);

@@ -74,9 +74,7 @@ impl MatchedNames {
         let services = (first_service..).take(self.fleet.services.len());
         let rows = (0..self.fleet.targets.len() as u32).chain(services);
         let has_any = !self.fleet.shared_addresses().is_empty();
-        let subjects = rows
-            .take_while(|_| has_any)
-            .filter_map(|row| self.subject(row));
+        let subjects = rows.take_while(|_| has_any).filter_map(|row| self.subject(row));
         let subjects = subjects.map(|subject| (subject.key, subject)).collect();
         for (key, old) in std::mem::replace(&mut self.subjects, subjects) {
             if self.subjects.contains_key(&key) {

@@ -27,10 +27,7 @@ pub struct VetoedHost {
 impl VetoBoard {
     /// Returns a copy, so that the publisher never waits for a step of the tracker.
     pub fn all(&self) -> Vec<(u64, VetoedHost)> {
-        self.lock()
-            .iter()
-            .map(|(&key, &host)| (key, host))
-            .collect()
+        self.lock().iter().map(|(&key, &host)| (key, host)).collect()
     }
 
     /// Replaces the entry of a host.

@@ -104,10 +104,7 @@ fn differences<I: Copy + Ord>(before: &[(I, Verdict)], now: &[(I, Verdict)]) -> 
         while let Some(&(gone, _)) = before.next_if(|old| old.0 < host) {
             changed.push(gone);
         }
-        if before
-            .next_if(|old| old.0 == host)
-            .is_none_or(|old| old.1 != verdict)
-        {
+        if before.next_if(|old| old.0 == host).is_none_or(|old| old.1 != verdict) {
             changed.push(host);
         }
     }
@@ -129,14 +126,10 @@ mod tests {
         let fleet = live.overview().fleet.clone();
         let verdict = |state| Verdict::new(state, &Cause::SessionEnded, Moment(0));
         for (number, _) in fleet.services() {
-            live.published
-                .service_verdicts
-                .set(number, verdict(State::Up));
+            live.published.service_verdicts.set(number, verdict(State::Up));
         }
         let (number, service) = fleet.services().next().unwrap();
-        live.published
-            .verdicts
-            .set(service.target, verdict(State::Zombie));
+        live.published.verdicts.set(service.target, verdict(State::Zombie));
         finder.find(&live.overview(), [&none, &none], &[]);
         let found = [State::Dead, State::Dead, State::Up, State::Up].map(|state| {
             live.published.service_verdicts.set(number, verdict(state));

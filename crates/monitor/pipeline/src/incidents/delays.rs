@@ -50,27 +50,17 @@ impl Delays {
                 policy.rise = None;
             }
             let before = observed.quality.baseline(host);
-            observed.quality.learn(host, |baseline| {
-                baseline.after(seq, Duration::from_nanos(rtt), &policy)
-            });
+            observed
+                .quality
+                .learn(host, |baseline| baseline.after(seq, Duration::from_nanos(rtt), &policy));
             let after = observed.quality.baseline(host);
             if before.is_raised() || after.is_raised() {
                 // The change lies between this reply and the one that was sampled before.
-                let earliest = self
-                    .last_sample
-                    .saturating_sub(class.interval.as_millis() as u64);
-                let earliest = if earliest < first_sample {
-                    self.last_run
-                } else {
-                    earliest
-                };
+                let earliest = self.last_sample.saturating_sub(class.interval.as_millis() as u64);
+                let earliest = if earliest < first_sample { self.last_run } else { earliest };
                 let is_known =
                     Duration::from_millis(time.abs_diff(earliest)) <= 2 * Timing::MAX_ERROR;
-                let changed = if is_known {
-                    earliest.midpoint(time) / 1_000
-                } else {
-                    0
-                };
+                let changed = if is_known { earliest.midpoint(time) / 1_000 } else { 0 };
                 self.note(host, before, after, changed as u32);
             } else if before.usual().is_none() && after.usual().is_some() {
                 // Learning has just ended. If the same delay would now count as high, it rose at
@@ -93,10 +83,7 @@ impl Delays {
         let rise = self.rises.entry(host).or_default();
         if !before.is_raised() {
             let continues_undated = rise.start == 0 && rise.samples_since_end == 1;
-            *rise = Rise {
-                start: if continues_undated { 0 } else { changed },
-                ..Rise::default()
-            };
+            *rise = Rise { start: if continues_undated { 0 } else { changed }, ..Rise::default() };
         } else if after.has_adopted(before) {
             rise.is_now_usual = true;
         } else if before.is_fully_raised() && !after.is_fully_raised() {
@@ -109,10 +96,7 @@ impl Delays {
     /// Returns when most of these hosts became slow, or ceased to be; `None` if they were not
     /// slower than usual, but overloaded.
     pub fn date(&self, hosts: &[TargetIndex], edge: Edge) -> Option<Timing> {
-        let rises: Vec<_> = hosts
-            .iter()
-            .filter_map(|host| self.rises.get(host))
-            .collect();
+        let rises: Vec<_> = hosts.iter().filter_map(|host| self.rises.get(host)).collect();
         if 2 * rises.len() <= hosts.len() {
             return None;
         }

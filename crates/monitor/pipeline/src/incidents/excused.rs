@@ -44,8 +44,7 @@ impl Excused {
                 && troubled.binary_search(&host).is_ok()
         });
         let lossy = troubled.iter().copied().filter(is_in_window);
-        self.lossy
-            .extend(lossy.map(|host| (host, recorded(observed, host))));
+        self.lossy.extend(lossy.map(|host| (host, recorded(observed, host))));
         self.lossy.shrink_to(2 * self.lossy.len());
 
         for &host in self.degraded.iter().filter(|host| !is_in_window(host)) {
@@ -66,12 +65,8 @@ impl Excused {
     pub fn histories(&self, observed: &Observed, readings: &[TargetReading<'_>]) -> Vec<u64> {
         let is_whole = |reading: &&TargetReading<'_>| !self.lossy.contains_key(&reading.index);
         let is_enough = 2 * readings.iter().filter(is_whole).count() >= readings.len();
-        let measured = readings
-            .iter()
-            .filter(|reading| !is_enough || is_whole(reading));
-        measured
-            .map(|reading| self.loss(observed, reading).pings())
-            .collect()
+        let measured = readings.iter().filter(|reading| !is_enough || is_whole(reading));
+        measured.map(|reading| self.loss(observed, reading).pings()).collect()
     }
 
     /// Returns the pings of a host since its last window.

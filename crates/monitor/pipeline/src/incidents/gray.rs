@@ -72,18 +72,14 @@ impl GrayFailures {
     /// Continues with the paths and the `open` incidents of the last run at `time`, ms since the
     /// Unix epoch.
     pub fn new(mut earlier: SavedPaths, open: &[Arc<Incident>], live: &Live, time: u64) -> Self {
-        let lossy = open
-            .iter()
-            .filter(|incident| incident.headline.kind == IncidentKind::Loss);
+        let lossy = open.iter().filter(|incident| incident.headline.kind == IncidentKind::Loss);
         earlier.is_loss_reported = lossy.clone().next().is_some();
         let lasting = lossy.filter(|incident| incident.recovered.is_none());
         let mut delays = Delays::default();
         earlier.restore(live, &live.fleet.load_full(), &mut delays, time);
         Self {
             earlier,
-            earlier_scopes: lasting
-                .map(|incident| incident.headline.scope.clone())
-                .collect(),
+            earlier_scopes: lasting.map(|incident| incident.headline.scope.clone()).collect(),
             delays,
             ..Self::default()
         }
@@ -100,10 +96,7 @@ impl GrayFailures {
             return self.earlier.clone();
         }
         let overview = live.overview();
-        let failing = self
-            .conditions
-            .keys()
-            .filter_map(|&host| overview.reading(host));
+        let failing = self.conditions.keys().filter_map(|&host| overview.reading(host));
         let rises = &self.delays.rises;
         let readings = failing
             .filter(|reading| !rises.contains_key(&reading.index))
@@ -112,14 +105,12 @@ impl GrayFailures {
             let loss = self.excused.loss(&live.observed, &reading);
             (reading, loss)
         });
-        self.earlier
-            .with(&overview.own.fleet, readings, &self.delays, time)
+        self.earlier.with(&overview.own.fleet, readings, &self.delays, time)
     }
 
     /// The same when the monitor stops. A rise may come before its next sample.
     pub fn save_last(&self, live: &Live, time: u64) -> SavedPaths {
-        self.save(live, time)
-            .with_baselines(live, &self.delays, time)
+        self.save(live, time).with_baselines(live, &self.delays, time)
     }
 
     /// Returns when a gray failure of these hosts began or ended, as their pings show at `time`.
@@ -139,9 +130,7 @@ impl GrayFailures {
             }
             IncidentKind::Loss => {
                 let interval = median(readings.iter().map(|reading| reading.class.interval))?;
-                let alike = readings
-                    .iter()
-                    .filter(|reading| reading.class.interval == interval);
+                let alike = readings.iter().filter(|reading| reading.class.interval == interval);
                 let histories: Vec<_> = alike.map(|reading| reading.loss().pings()).collect();
                 let age = loss::age_of(edge, &histories, interval);
                 Some(age.map_or(Timing::Noticed, |age| {
@@ -169,20 +158,17 @@ impl GrayFailures {
         } else if self.next_search.is_some_and(|next| began < next) {
             return;
         }
-        self.earlier
-            .restore(live, &overview.own.fleet, &mut self.delays, time);
+        self.earlier.restore(live, &overview.own.fleet, &mut self.delays, time);
         let uptime = began - *self.first_search.get_or_insert(began);
         self.finder.set_time(uptime);
         if uptime < RESUME_TIME {
             self.finder.resume(&self.earlier_scopes);
         }
-        let is_sample_due = self
-            .last_sample
-            .is_none_or(|last| began - last >= settings.slow.sample_interval());
+        let is_sample_due =
+            self.last_sample.is_none_or(|last| began - last >= settings.slow.sample_interval());
         if is_sample_due {
             self.last_sample = Some(began);
-            self.delays
-                .sample(&live.observed, &overview.own.fleet, &settings.slow, time);
+            self.delays.sample(&live.observed, &overview.own.fleet, &settings.slow, time);
         }
         let before = std::mem::take(&mut self.conditions);
         self.search(live, overview, settings, time);
@@ -219,13 +205,7 @@ impl GrayFailures {
         time: u64,
     ) {
         let (own, observed) = (&overview.own, &live.observed);
-        let symptom = |kind| {
-            HostCondition::Symptom(Symptom {
-                kind,
-                service: None,
-                since: time,
-            })
-        };
+        let symptom = |kind| HostCondition::Symptom(Symptom { kind, service: None, since: time });
         self.lossy_scopes.clear();
         let (mut losing, since_isolation) = (Vec::new(), self.isolated.map(|at| at.elapsed()));
         let len = own.fleet.targets.len();
@@ -242,10 +222,8 @@ impl GrayFailures {
             {
                 continue;
             }
-            let Some((reading, host)) = own
-                .reading(index)
-                .filter(is_evidence)
-                .zip(overview.in_whole(index))
+            let Some((reading, host)) =
+                own.reading(index).filter(is_evidence).zip(overview.in_whole(index))
             else {
                 continue;
             };
@@ -260,13 +238,8 @@ impl GrayFailures {
                 losing.push((host, pings));
             }
             let is_doubtful = pings != history.pings() && pings.count_ones() < 2;
-            let of_loss = loss::condition(history, false, time).map(|condition| {
-                if is_doubtful {
-                    HostCondition::Improving
-                } else {
-                    condition
-                }
-            });
+            let of_loss = loss::condition(history, false, time)
+                .map(|condition| if is_doubtful { HostCondition::Improving } else { condition });
             let condition = of_loss.or(match (reading.mtu(), slowness) {
                 (MtuStatus::Limited(_), _) => Some(symptom(IncidentKind::Mtu)),
                 // A delay that fades keeps its incident, but opens no new one.
@@ -279,8 +252,7 @@ impl GrayFailures {
                 }
                 (MtuStatus::Fine, Slowness::Usual) => None,
             });
-            self.conditions
-                .extend(condition.map(|condition| (host, condition)));
+            self.conditions.extend(condition.map(|condition| (host, condition)));
         }
         if self.finder.is_needed(losing.len()) {
             let domains = live.incidents.domains(&overview.fleet);
@@ -297,18 +269,12 @@ impl GrayFailures {
                 hosts.filter_map(|host| overview.in_whole(host)).collect()
             });
             self.finder.set_returning(returning);
-            let excluded = union(&[
-                not_pinged,
-                &without_evidence(overview, &troubled),
-                &unproven,
-            ]);
+            let excluded = union(&[not_pinged, &without_evidence(overview, &troubled), &unproven]);
             losing.retain(|(host, _)| excluded.binary_search(host).is_err());
             self.lossy_scopes =
-                self.finder
-                    .find(domains, &losing, &excluded, settings.loss_threshold);
+                self.finder.find(domains, &losing, &excluded, settings.loss_threshold);
             let found = self.lossy_scopes.iter().flatten();
-            self.conditions
-                .extend(found.map(|&host| (host, symptom(IncidentKind::Loss))));
+            self.conditions.extend(found.map(|&host| (host, symptom(IncidentKind::Loss))));
         }
     }
 }
@@ -318,17 +284,13 @@ fn is_evidence(reading: &TargetReading<'_>) -> bool {
     reading.class.pinged
         && reading.missed() < reading.class.policy.dead_after
         && !matches!(reading.opinion(), State::Dead | State::Unknown)
-        && reading
-            .maintenance()
-            .is_none_or(|window| window.service().is_some())
+        && reading.maintenance().is_none_or(|window| window.service().is_some())
 }
 
 /// Returns the hosts of the whole fleet whose pings say nothing, among the `troubled` ones and those in maintenance.
 fn without_evidence(overview: &Overview<'_>, troubled: &[TargetIndex]) -> Vec<TargetIndex> {
     let own = &overview.own;
-    let silent = own
-        .readings(Some(troubled))
-        .filter(|reading| !is_evidence(reading));
+    let silent = own.readings(Some(troubled)).filter(|reading| !is_evidence(reading));
     let excused = own.maintenance.keys().copied();
     let hosts = silent
         .map(|reading| reading.index)
@@ -343,9 +305,7 @@ fn not_pinged(overview: &Overview<'_>) -> Vec<TargetIndex> {
         return Vec::new();
     }
     let mut is_pinged = vec![false; overview.fleet.targets.len()];
-    let pinged = own_fleet
-        .iter()
-        .filter(|(_, target)| own_fleet.class_of(target).pinged);
+    let pinged = own_fleet.iter().filter(|(_, target)| own_fleet.class_of(target).pinged);
     for host in pinged.filter_map(|(host, _)| overview.in_whole(host)) {
         is_pinged[host.get()] = true;
     }
@@ -369,13 +329,7 @@ pub fn has_dead_paths(overview: &Overview<'_>, hosts: &[TargetIndex]) -> bool {
     for reading in sample(overview, hosts) {
         let lost = reading.loss().pings().count_ones();
         all += lost;
-        if overview
-            .own
-            .live
-            .observed
-            .paths
-            .has_dead_path(reading.index)
-        {
+        if overview.own.live.observed.paths.has_dead_path(reading.index) {
             explained += lost;
         }
     }
@@ -430,11 +384,7 @@ fn measure_loss(
     let broken_port = |reading: &TargetReading<'_>| {
         let worst = reading.worst_path()?;
         let port = reading.source_port(worst.path)?;
-        let others: f64 = reading
-            .paths()
-            .filter(|path| path.0 != port)
-            .map(|path| path.1)
-            .sum();
+        let others: f64 = reading.paths().filter(|path| path.0 != port).map(|path| path.1).sum();
         (others <= worst.loss / 4.0).then(|| (port, reading.paths().count() as u8))
     };
     let broken: Vec<_> = readings.iter().filter_map(broken_port).collect();
@@ -442,9 +392,7 @@ fn measure_loss(
     Some(Measurement::Loss {
         permille: (rate * 1e3).round() as u32,
         one_path_of: one_path.map(|&(_, paths)| paths),
-        source_port: one_path
-            .filter(|_| readings.len() == 1)
-            .map(|&(port, _)| port),
+        source_port: one_path.filter(|_| readings.len() == 1).map(|&(port, _)| port),
     })
 }
 

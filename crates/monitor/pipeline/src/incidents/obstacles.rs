@@ -56,10 +56,7 @@ impl Obstacles {
     /// Returns what the routes alone say against a target.
     pub fn of_routes(&self, target: &Target, class: &Class) -> Option<String> {
         let known = self.lock();
-        let network = known
-            .network
-            .as_ref()
-            .filter(|_| known.outages.knows_routes())?;
+        let network = known.network.as_ref().filter(|_| known.outages.knows_routes())?;
         let address = target.address?.ip();
         if let Some(name) = &class.egress.interface {
             let mut links = network.links.iter();

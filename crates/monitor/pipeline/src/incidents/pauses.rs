@@ -21,10 +21,7 @@ pub struct PauseWait {
 
 impl PauseWait {
     pub const fn new(now: BootTime) -> Self {
-        Self {
-            last_turn: now,
-            resumed: None,
-        }
+        Self { last_turn: now, resumed: None }
     }
 
     /// Notes a turn of the tracker's loop, and returns whether its step must wait. A further pause
@@ -34,11 +31,7 @@ impl PauseWait {
             self.resumed.get_or_insert(now);
         }
         self.resumed.take_if(|resumed| {
-            let longest = classes
-                .iter()
-                .map(Class::time_to_recover)
-                .max()
-                .unwrap_or_default();
+            let longest = classes.iter().map(Class::time_to_recover).max().unwrap_or_default();
             now.since(*resumed) >= (longest + MARGIN).min(MAX_WAIT)
         });
         self.resumed.is_some()
@@ -55,10 +48,7 @@ fn repeated_pauses_do_not_extend_the_wait() {
 
 #[test]
 fn repeated_pauses_by_slow_steps_delay_each_step_by_a_bounded_time() {
-    let classes = [Class {
-        interval: Duration::from_mins(1),
-        ..Class::default()
-    }];
+    let classes = [Class { interval: Duration::from_mins(1), ..Class::default() }];
     let mut pause = PauseWait::new(BootTime(0));
     let mut steps = vec![11, 30, 31, 42, 61, 62, 73, 93];
     steps.retain(|second| !pause.waits(&classes, BootTime(second * 1_000_000_000)));

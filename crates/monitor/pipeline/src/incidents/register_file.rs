@@ -33,9 +33,7 @@ pub fn write(
 ) -> io::Result<()> {
     let path = folder.join(NAME);
     unread::check(&path)?;
-    let mut journal = written
-        .take()
-        .filter(|journal| !journal.is_bloated(state) && path.exists());
+    let mut journal = written.take().filter(|journal| !journal.is_bloated(state) && path.exists());
     if let Some(earlier) = journal.take() {
         let mut file = BufWriter::new(File::options().append(true).open(path)?);
         journal = Some(earlier.append(state, &mut file)?);

@@ -78,9 +78,7 @@ impl SavedPaths {
         if fleet.len() <= MAX_BASELINES {
             let learnt = fleet.iter().filter_map(|(host, target)| {
                 let baseline = live.observed.quality.baseline(host);
-                baseline
-                    .usual()
-                    .map(|_| (fleet.key_of(target), baseline.to_bits()))
+                baseline.usual().map(|_| (fleet.key_of(target), baseline.to_bits()))
             });
             self.baselines = learnt.collect();
             (self.time, self.sampled) = (time, delays.last_sample);
@@ -102,9 +100,7 @@ impl SavedPaths {
             let Some(target) = fleet.find_key(key).filter(|_| is_fresh) else {
                 return is_fresh && may_come;
             };
-            live.observed
-                .quality
-                .learn(target, |_| RttBaseline::from_bits(bits));
+            live.observed.quality.learn(target, |_| RttBaseline::from_bits(bits));
             false
         });
         self.paths.retain(|path| {
@@ -112,26 +108,17 @@ impl SavedPaths {
                 return is_fresh && may_come;
             };
             // Loss that ended while the monitor was off must not page at its start.
-            let gap = fleet
-                .target(target)
-                .filter(|_| !self.is_loss_reported)
-                .map_or(0, |target| {
-                    age.saturating_sub(RESTART_TIME)
-                        .div_duration_f64(fleet.class_of(target).interval)
-                        as u32
-                });
+            let gap = fleet.target(target).filter(|_| !self.is_loss_reported).map_or(0, |target| {
+                age.saturating_sub(RESTART_TIME).div_duration_f64(fleet.class_of(target).interval)
+                    as u32
+            });
             delays.rises.extend(path.rise.map(|rise| (target, rise)));
             let observed = &live.observed;
-            observed
-                .target_states
-                .restore_loss(target, LossHistory(path.loss).aged(gap));
+            observed.target_states.restore_loss(target, LossHistory(path.loss).aged(gap));
+            observed.quality.learn(target, |_| RttBaseline::from_bits(path.baseline));
             observed
                 .quality
-                .learn(target, |_| RttBaseline::from_bits(path.baseline));
-            observed.quality.set_mtu(
-                target,
-                path.mtu_limit.map_or(MtuStatus::Fine, MtuStatus::Limited),
-            );
+                .set_mtu(target, path.mtu_limit.map_or(MtuStatus::Fine, MtuStatus::Limited));
             false
         });
     }

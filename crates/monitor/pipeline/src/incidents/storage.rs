@@ -73,13 +73,8 @@ impl OpenIncidents {
             paths: SavedPaths,
         }
 
-        let OtherFields {
-            format,
-            written,
-            readable_by,
-            jobs,
-            paths,
-        } = FILE.parse_json(json, |other: &OtherFields| other.format)?;
+        let OtherFields { format, written, readable_by, jobs, paths } =
+            FILE.parse_json(json, |other: &OtherFields| other.format)?;
         let incidents = serde_json::from_slice(json).map_err(ReadError::Json)?;
         Ok(Self {
             format,
@@ -130,11 +125,7 @@ impl IncidentReading {
             Reading::start(paths.into(), read_open),
             Reading::start(Vec::new(), read_ended)
         );
-        Self {
-            open,
-            ended,
-            earlier: EarlierIncidents::default(),
-        }
+        Self { open, ended, earlier: EarlierIncidents::default() }
     }
 
     /// Takes in the reads that have ended, and returns whether both have.
@@ -211,13 +202,7 @@ impl IncidentStorage {
             threads::yield_to_probers();
             let failures = FailureLog::new(&MESSAGES);
             let (mut file, mut journal) = (OpenFile::default(), None);
-            for Batch {
-                register,
-                open,
-                outline,
-                mut ended,
-            } in supervisor::messages(&inbox)
-            {
+            for Batch { register, open, outline, mut ended } in supervisor::messages(&inbox) {
                 let max_bytes = max_archive_bytes.get().copied().unwrap_or(u64::MAX);
                 // After a crash in between, an incident that is in both files has ended.
                 let written = append_ended(&folder, open.readable_by, &mut ended, max_bytes)
@@ -249,25 +234,15 @@ impl IncidentStorage {
         paths: &dyn Fn() -> SavedPaths,
     ) {
         self.unsaved.extend(changes.ended.iter().cloned());
-        self.unsaved
-            .drain(..self.unsaved.len().saturating_sub(RECENT));
+        self.unsaved.drain(..self.unsaved.len().saturating_sub(RECENT));
         let is_urgent = !changes.opened.is_empty() || !changes.ended.is_empty();
         if is_urgent {
             // It stays due while an earlier write is in progress.
             self.due = Instant::now();
         }
-        self.wait(if is_urgent {
-            WRITE_TIMEOUT
-        } else {
-            Duration::ZERO
-        });
+        self.wait(if is_urgent { WRITE_TIMEOUT } else { Duration::ZERO });
         if Instant::now() >= self.due && self.begin(tracker, paths, false) {
-            self.due = Instant::now()
-                + if is_large {
-                    LARGE_FLEET_INTERVAL
-                } else {
-                    INTERVAL
-                };
+            self.due = Instant::now() + if is_large { LARGE_FLEET_INTERVAL } else { INTERVAL };
             if is_urgent {
                 self.wait(WRITE_TIMEOUT);
             }

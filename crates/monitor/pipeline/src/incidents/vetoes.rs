@@ -49,9 +49,7 @@ impl UnsignedVetoes {
             }
             let voters_with = |evidence| {
                 let monitors = board.monitors_with(evidence, key).iter();
-                monitors
-                    .filter(|&monitor| host.voters.contains(monitor))
-                    .collect()
+                monitors.filter(|&monitor| host.voters.contains(monitor)).collect()
             };
             let Some(state) = (host.veto).overrule(voters_with, last.overruled.contains(&key))
             else {
@@ -90,9 +88,7 @@ fn evidence_of(
     let probe_fails = answers && reading.missed() >= class.policy.dead_after;
     let beats_arrive = reading.services().any(|service| {
         service.verdict.state() == State::Up
-            && service
-                .beat_age()
-                .is_some_and(|beat| beat < age.max(MAX_BEAT_AGE))
+            && service.beat_age().is_some_and(|beat| beat < age.max(MAX_BEAT_AGE))
     });
     let is_signed = class.probe == Probe::Heartprobe && !probe_fails
         || beats_arrive && host.veto.is_against_silence();

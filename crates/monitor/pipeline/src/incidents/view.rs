@@ -115,10 +115,7 @@ impl<'a> LiveView<'a> {
 
     /// Returns the time of a verdict, ms since the Unix epoch.
     fn since(&self, verdict: Verdict) -> u64 {
-        let since = self
-            .overview
-            .time(verdict.since())
-            .duration_since(UNIX_EPOCH);
+        let since = self.overview.time(verdict.since()).duration_since(UNIX_EPOCH);
         since.map_or(self.time, |since| since.as_millis() as u64)
     }
 
@@ -172,9 +169,7 @@ impl<'a> LiveView<'a> {
         } else if verdict.state() == State::Overloaded {
             Some(self.symptom(IncidentKind::Slow, Some(verdict)))
         } else {
-            self.disputed
-                .contains(&host)
-                .then(|| self.symptom(IncidentKind::Disputed, None))
+            self.disputed.contains(&host).then(|| self.symptom(IncidentKind::Disputed, None))
         };
         match (self.gray.conditions.get(&host), local) {
             (Some(HostCondition::Symptom(gray)), Some(symptom)) if symptom.kind <= gray.kind => {
@@ -225,11 +220,7 @@ impl<'a> LiveView<'a> {
                 HostCondition::Symptom(self.symptom(IncidentKind::Disputed, Some(verdict)))
             });
         }
-        if is_alive {
-            HostCondition::Unknown
-        } else {
-            HostCondition::Silent
-        }
+        if is_alive { HostCondition::Unknown } else { HostCondition::Silent }
     }
 }
 
@@ -243,9 +234,7 @@ impl FleetView for LiveView<'_> {
     }
 
     fn findings(&self) -> Vec<Finding> {
-        let unwatched = self
-            .unwatched
-            .findings(self.live, &self.overview, self.time);
+        let unwatched = self.unwatched.findings(self.live, &self.overview, self.time);
         let extensions = self.live.extensions.all();
         extensions
             .iter()
@@ -260,11 +249,7 @@ impl FleetView for LiveView<'_> {
     }
 
     fn mesh(&self) -> Option<Arc<MeshFindings>> {
-        self.live
-            .extensions
-            .all()
-            .iter()
-            .find_map(|extension| extension.paths())
+        self.live.extensions.all().iter().find_map(|extension| extension.paths())
     }
 
     fn unwell(&self) -> Vec<TargetIndex> {
@@ -349,9 +334,7 @@ impl FleetView for LiveView<'_> {
                 (Some(_), _) | (_, Cause::MassFailure(_)) => of(IncidentKind::Down, Some(verdict)),
                 // The others know the host by another name, and page for it.
                 (_, Cause::TooFewJudge(..))
-                    if target
-                        .address
-                        .is_some_and(|at| self.outages.is_down(at.ip())) =>
+                    if target.address.is_some_and(|at| self.outages.is_down(at.ip())) =>
                 {
                     HostCondition::Unknown
                 }
@@ -360,9 +343,9 @@ impl FleetView for LiveView<'_> {
             },
             State::Zombie if self.has_outdated_verdict(host) => HostCondition::Unknown,
             State::Zombie if self.probe_fails(host) => of(IncidentKind::Zombie, Some(verdict)),
-            State::Zombie => self
-                .of_services(host)
-                .unwrap_or_else(|| self.of_responsive(host, verdict)),
+            State::Zombie => {
+                self.of_services(host).unwrap_or_else(|| self.of_responsive(host, verdict))
+            }
             State::Critical => self.of_critical(host, fleet.class_of(target), verdict),
             State::Pending if fleet.judges(host) => HostCondition::Unknown,
             // It becomes a zombie with its next reply.
@@ -396,10 +379,7 @@ impl FleetView for LiveView<'_> {
     }
 
     fn obstacle(&self, host: TargetIndex) -> Option<CauseFacts> {
-        let (target, verdict) = (
-            self.overview.fleet.target(host)?,
-            self.overview.verdict(host),
-        );
+        let (target, verdict) = (self.overview.fleet.target(host)?, self.overview.verdict(host));
         let link = self.failed_link(host).map(|name| format!("{name} is down"));
         let class = self.overview.fleet.class_of(target);
         let on_the_way = link.or_else(|| self.obstacles.of_routes(target, class));
@@ -420,15 +400,11 @@ impl FleetView for LiveView<'_> {
     }
 
     fn excuses(&self, key: u64, labels: &BTreeMap<String, String>) -> bool {
-        self.windows
-            .iter()
-            .any(|window| window.service().is_none() && window.covers(key, labels))
+        self.windows.iter().any(|window| window.service().is_none() && window.covers(key, labels))
     }
 
     fn is_known_dead(&self, key: u64) -> bool {
-        self.windows
-            .iter()
-            .any(|window| window.is_until_up() && window.lists(key))
+        self.windows.iter().any(|window| window.is_until_up() && window.lists(key))
     }
 
     fn silent_for(&self, host: TargetIndex) -> Duration {
@@ -468,9 +444,7 @@ impl FleetView for LiveView<'_> {
         Some(FlapOutages {
             count: outages.count,
             millis: outages.last.since(outages.first) / 1_000_000,
-            services: failed
-                .map(|(_, service)| service.name.to_string())
-                .collect(),
+            services: failed.map(|(_, service)| service.name.to_string()).collect(),
         })
     }
 
@@ -487,10 +461,7 @@ impl FleetView for LiveView<'_> {
         let services = self.overview.fleet.services_of(host);
         let answers = self.overview.verdict(host).state() != State::Dead;
         let restarts = services.filter_map(|(service, _)| self.overview.failed_restart(service));
-        let checks: Vec<_> = restarts
-            .filter(|_| answers)
-            .chain(cause.checks().to_vec())
-            .collect();
+        let checks: Vec<_> = restarts.filter(|_| answers).chain(cause.checks().to_vec()).collect();
         (cause.dead_service().is_some() || !checks.is_empty()).then_some(checks)
     }
 }
@@ -501,11 +472,7 @@ fn silence_is_measured_at_the_step_although_the_overview_is_newer() {
     let (live, gray) = (&sample.live, GrayFailures::default());
     let unwatched = Unwatched::new(sample.metrics.clone(), None);
     // It dates from the machine's boot, long before the overview.
-    let verdict = Verdict::new(
-        State::Critical,
-        &Cause::Missed(2),
-        heartprobe_time::Moment(0),
-    );
+    let verdict = Verdict::new(State::Critical, &Cause::Missed(2), heartprobe_time::Moment(0));
     live.published.verdicts.set(host, verdict);
     for (step_after_verdict, expected) in [(300, 300), (-300, 0)] {
         let overview = live.overview();

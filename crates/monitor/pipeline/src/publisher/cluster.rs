@@ -92,10 +92,7 @@ impl Publisher {
     /// Logs the targets that some monitors have reached and others have not for longer than they need to find a dead host.
     fn log_disputes(&self, now: Moment) {
         let lasts = |target, since| {
-            let class = self
-                .fleet
-                .target(target)
-                .map(|target| self.fleet.class_of(target));
+            let class = self.fleet.target(target).map(|target| self.fleet.class_of(target));
             let found = class.map(|class| class.time_to_miss(class.policy.dead_after));
             found.is_some_and(|found| u128::from(now.since(since)) > found.as_nanos())
         };
@@ -107,11 +104,7 @@ impl Publisher {
                     "{}: reached by {}, not by {}",
                     self.fleet.id_of(target),
                     cluster.voters(index.0, &reached, now),
-                    self.live
-                        .published
-                        .disputes
-                        .missed_by(index)
-                        .unwrap_or_default()
+                    self.live.published.disputes.missed_by(index).unwrap_or_default()
                 );
             }
         }
@@ -231,11 +224,7 @@ impl Publisher {
         let mut services = self.fleet.services_of(target);
         services.find_map(|(number, service)| {
             let before = self.live.published.service_verdicts.get(number).state();
-            match cluster.verdict(
-                TargetOrService::Service(number).row(&self.live),
-                before,
-                now,
-            ) {
+            match cluster.verdict(TargetOrService::Service(number).row(&self.live), before, now) {
                 (State::Dead, Cause::FailureReported(_), _) => {
                     Some(Cause::FailureReported(service.name.clone()))
                 }

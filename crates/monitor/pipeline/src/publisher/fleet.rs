@@ -47,9 +47,7 @@ impl Publisher {
                 continue;
             }
             self.deferred.remove(&number);
-            let known = number
-                .target(&old)
-                .map(|_| (self.state(number), Cause::Renamed));
+            let known = number.target(&old).map(|_| (self.state(number), Cause::Renamed));
             let (state, cause) = known.unwrap_or_else(|| self.first_verdict(number, now));
             self.set(number, state, &cause, now);
             if let TargetOrService::Target(target) = number {
@@ -65,9 +63,8 @@ impl Publisher {
         }
         let continued = std::mem::take(&mut self.last_run.continued);
         for &number in &changed {
-            let Some(target) = number
-                .target_index(fleet)
-                .filter(|_| number.target(fleet).is_some())
+            let Some(target) =
+                number.target_index(fleet).filter(|_| number.target(fleet).is_some())
             else {
                 self.set(number, State::Pending, &Cause::NoResult, now);
                 continue;
@@ -94,10 +91,7 @@ impl Publisher {
     /// Returns the first verdict on a new target or service. In a sharded cluster, another monitor may have observed it before.
     fn first_verdict(&mut self, number: TargetOrService, now: Moment) -> (State, Cause) {
         let is_shared = self.fleet.part.is_some();
-        match is_shared
-            .then(|| self.verdict_of_cluster(number, State::Pending, now))
-            .flatten()
-        {
+        match is_shared.then(|| self.verdict_of_cluster(number, State::Pending, now)).flatten() {
             Some((state, cause, _)) => (state, cause),
             None => (State::Pending, Cause::NoResult),
         }

@@ -25,10 +25,7 @@ pub(super) struct MaintenanceEvents {
 
 impl MaintenanceEvents {
     pub fn new() -> Self {
-        Self {
-            started: Instant::now(),
-            known: Arc::default(),
-        }
+        Self { started: Instant::now(), known: Arc::default() }
     }
 
     /// Publishes what has changed since the last call.
@@ -45,11 +42,7 @@ impl MaintenanceEvents {
                 "maintenance of {window} has ended: {}",
                 window.reason
             );
-            publish(
-                live,
-                window,
-                Cause::MaintenanceEnds(window.reason.as_str().into()),
-            );
+            publish(live, window, Cause::MaintenanceEnds(window.reason.as_str().into()));
         }
         let uptime = self.started.elapsed();
         for window in only_in(&current, &before) {
@@ -80,9 +73,7 @@ fn only_in<'a>(
     others: &'a MaintenanceWindows,
 ) -> impl Iterator<Item = &'a Arc<MaintenanceWindow>> {
     let mut seen: HashSet<_> = others.iter().map(|window| window.whole_id()).collect();
-    these
-        .iter()
-        .filter(move |window| seen.insert(window.whole_id()))
+    these.iter().filter(move |window| seen.insert(window.whole_id()))
 }
 
 fn publish(live: &Live, window: &MaintenanceWindow, cause: Cause) {
@@ -91,10 +82,7 @@ fn publish(live: &Live, window: &MaintenanceWindow, cause: Cause) {
         at: clock::monotonic(),
         time: clock::realtime(),
         // No group has an empty name.
-        subject: Subject::Target(TargetId {
-            group: "".into(),
-            target: window.to_string().into(),
-        }),
+        subject: Subject::Target(TargetId { group: "".into(), target: window.to_string().into() }),
         labels: Default::default(),
         from: None,
         to: None,

@@ -63,9 +63,7 @@ impl NotedService {
         {
             return None;
         }
-        let beat = sessions
-            .row(live.observed.table.rows(), service)
-            .newest_beat();
+        let beat = sessions.row(live.observed.table.rows(), service).newest_beat();
         let restart = sessions.details(service).restart;
         (restart.is_announced_by(beat.seq) && !restart.is_announced_by_other(now))
             .then(|| Duration::from_nanos(self.policy.limits(beat.session).timeout))
@@ -164,9 +162,5 @@ fn last_heartbeat(live: &Live, service: ServiceIndex) -> LastHeartbeat {
     let observed = &live.observed;
     let row = observed.sessions.row(observed.table.rows(), service);
     let newest = row.newest_beat();
-    LastHeartbeat {
-        boot: row.boot(),
-        time: newest.time,
-        at: Moment(newest.at),
-    }
+    LastHeartbeat { boot: row.boot(), time: newest.time, at: Moment(newest.at) }
 }

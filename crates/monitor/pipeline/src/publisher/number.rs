@@ -73,9 +73,7 @@ impl TargetOrService {
                 let services = fleet.services_of(index);
                 let services =
                     services.map(|(number, service)| (verdicts.get(number), service.name.clone()));
-                let probe = fleet
-                    .target(index)
-                    .map(|target| fleet.class_of(target).probe);
+                let probe = fleet.target(index).map(|target| fleet.class_of(target).probe);
                 cause_with_service(verdict, probe.unwrap_or_default(), services)
             }
             Self::Service(index) => {
@@ -90,10 +88,7 @@ impl TargetOrService {
         let target = fleet.id_of(self.target(fleet)?);
         Some(match self.service(fleet) {
             None => Subject::Target(target),
-            Some(service) => Subject::Service(ServiceId {
-                target,
-                service: service.name.clone(),
-            }),
+            Some(service) => Subject::Service(ServiceId { target, service: service.name.clone() }),
         })
     }
 

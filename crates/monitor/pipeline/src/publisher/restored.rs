@@ -37,9 +37,7 @@ impl Publisher {
         } else if let (TargetOrService::Target(host), State::Zombie, State::Unknown) =
             (number, restored, opinion)
         {
-            self.last_run
-                .unreachable_zombies
-                .insert(host, cause.clone());
+            self.last_run.unreachable_zombies.insert(host, cause.clone());
         }
         stays
     }
@@ -51,10 +49,7 @@ impl Publisher {
         matches!(
             self.verdict(zombie).bare_cause(),
             Cause::ServiceSilent(_) | Cause::FailureReported(_)
-        ) && matches!(
-            cause,
-            Cause::Missed(_) | Cause::Rejected(..) | Cause::NoNeighbour(_)
-        )
+        ) && matches!(cause, Cause::Missed(_) | Cause::Rejected(..) | Cause::NoNeighbour(_))
     }
 
     /// Returns whether a service, or a host without pings, is `unknown` because heartbeats arrive
@@ -66,10 +61,7 @@ impl Publisher {
             TargetOrService::Service(service) => is_ambiguous(service),
             TargetOrService::Target(host) => {
                 self.class_of(number).is_some_and(|class| !class.pinged)
-                    && self
-                        .fleet
-                        .services_of(host)
-                        .any(|(service, _)| is_ambiguous(service))
+                    && self.fleet.services_of(host).any(|(service, _)| is_ambiguous(service))
             }
         }
     }
@@ -77,9 +69,7 @@ impl Publisher {
     fn has_restored_service(&self, target: TargetIndex) -> bool {
         let mut services = self.fleet.services_of(target);
         services.any(|(service, _)| {
-            self.last_run
-                .verdicts
-                .has(TargetOrService::Service(service).row(&self.live))
+            self.last_run.verdicts.has(TargetOrService::Service(service).row(&self.live))
         })
     }
 

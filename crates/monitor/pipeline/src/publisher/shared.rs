@@ -70,10 +70,7 @@ impl Publisher {
 
     /// Queues updates for the targets and services whose votes have changed.
     pub(super) fn note_votes(&mut self, now: Moment) {
-        let changed = self
-            .cluster
-            .as_mut()
-            .map(|cluster| cluster.take_elsewhere());
+        let changed = self.cluster.as_mut().map(|cluster| cluster.take_elsewhere());
         match changed.filter(|_| self.live.shared.get().is_some()) {
             Some(Changed::Some(keys)) => self.shared.add(keys),
             Some(Changed::All(_)) => {
@@ -171,10 +168,7 @@ impl Publisher {
         };
         let services = fleet.services_of(target);
         let services = services.filter_map(|(number, service)| {
-            Some((
-                TargetOrService::Service(number),
-                fleet.service_key(service)?,
-            ))
+            Some((TargetOrService::Service(number), fleet.service_key(service)?))
         });
         let host = (TargetOrService::Target(target), fleet.key_of(host));
         for (number, key) in services.chain([host]) {
@@ -194,9 +188,7 @@ impl Publisher {
                 let maintenance = self.live.last_whole_maintenance.load();
                 maintenance.contains_key(&target)
             };
-            let may_flap = number
-                .target(fleet)
-                .is_some_and(|host| fleet.class_of(host).flapping);
+            let may_flap = number.target(fleet).is_some_and(|host| fleet.class_of(host).flapping);
             if may_flap && is_outage(states, &cause) && !in_maintenance() {
                 self.shared.damping.note_outage(key, verdict.state(), now);
                 if let Some(outages) = self.shared.damping.outages(key) {

@@ -22,10 +22,7 @@ type Picture = HashMap<Subject, (State, Cause)>;
 
 /// Targets of these names by their numbers.
 fn fleet(names: impl Iterator<Item = Option<String>>) -> Arc<Fleet> {
-    let target = |name: String| Target {
-        name: Name::Given(name.into()),
-        ..Target::default()
-    };
+    let target = |name: String| Target { name: Name::Given(name.into()), ..Target::default() };
     Arc::new(Fleet {
         groups: vec![Group {
             name: "web".into(),
@@ -44,13 +41,7 @@ fn opinion(target: u32, state: State, at: u64) -> Report {
         State::Up => Cause::Answers,
         _ => Cause::Missed(3),
     };
-    Report::Opinion {
-        target: TargetIndex(target),
-        service: None,
-        state,
-        cause,
-        at: Moment(at),
-    }
+    Report::Opinion { target: TargetIndex(target), service: None, state, cause, at: Moment(at) }
 }
 
 fn publisher(room: u32) -> Publisher {
@@ -125,9 +116,8 @@ impl SlowReader {
 fn slow_reader_reaches_the_same_state() {
     let mut publisher = publisher(HOSTS);
     let mut reader = SlowReader::new(&publisher.live);
-    publisher.publish(vec![Report::Fleet(fleet(
-        (0..HOSTS).map(|host| Some(format!("host-{host}"))),
-    ))]);
+    publisher
+        .publish(vec![Report::Fleet(fleet((0..HOSTS).map(|host| Some(format!("host-{host}")))))]);
     for (at, state) in [State::Up, State::Dead, State::Up].into_iter().enumerate() {
         let hosts: Vec<u32> = (0..HOSTS).collect();
         for some in hosts.chunks(HOSTS as usize / 4) {
@@ -136,10 +126,7 @@ fn slow_reader_reaches_the_same_state() {
             reader.read(1000);
         }
         // Some come back, or die again, while it still reads.
-        publisher.publish(vec![
-            opinion(7, State::Critical, 9),
-            opinion(8, State::Dead, 9),
-        ]);
+        publisher.publish(vec![opinion(7, State::Critical, 9), opinion(8, State::Dead, 9)]);
         publisher.publish(vec![opinion(7, state, 10)]);
     }
     reader.read(usize::MAX);
@@ -148,13 +135,8 @@ fn slow_reader_reaches_the_same_state() {
         8 => (State::Dead, Cause::Missed(3)),
         _ => (State::Up, Cause::Answers),
     };
-    let id = |host| TargetId {
-        group: "web".into(),
-        target: format!("host-{host}").into(),
-    };
-    let truth: Picture = (0..HOSTS)
-        .map(|host| (Subject::Target(id(host)), truth(host)))
-        .collect();
+    let id = |host| TargetId { group: "web".into(), target: format!("host-{host}").into() };
+    let truth: Picture = (0..HOSTS).map(|host| (Subject::Target(id(host)), truth(host))).collect();
     assert!(reader.picture == truth);
     assert!(picture(&publisher.live.snapshot()) == truth);
 }
@@ -190,16 +172,9 @@ fn events_name_the_right_target_after_a_reload() {
     let second = Report::Fleet(names([None, Some("b"), Some("a")]));
     assert_eq!(
         told(&mut publisher, vec![second, opinion(0, State::Up, 2)]),
-        [
-            "web a: dead -> none, no longer configured",
-            "web a: none -> pending, no result yet",
-        ]
+        ["web a: dead -> none, no longer configured", "web a: none -> pending, no result yet",]
     );
-    publisher
-        .live
-        .published
-        .disputes
-        .set(TargetIndex(0), Some("mon-2".into()), Moment(0));
+    publisher.live.published.disputes.set(TargetIndex(0), Some("mon-2".into()), Moment(0));
     let third = Report::Fleet(names([Some("c"), Some("b."), Some("a")]));
     assert_eq!(
         told(&mut publisher, vec![third]),
@@ -211,13 +186,8 @@ fn events_name_the_right_target_after_a_reload() {
     );
     assert!(publisher.live.published.disputes.all().is_empty());
     let snapshot = publisher.live.snapshot();
-    let states = snapshot
-        .readings(None)
-        .map(|reading| reading.verdict.state());
-    assert_eq!(
-        states.collect::<Vec<_>>(),
-        [State::Pending, State::Up, State::Pending]
-    );
+    let states = snapshot.readings(None).map(|reading| reading.verdict.state());
+    assert_eq!(states.collect::<Vec<_>>(), [State::Pending, State::Up, State::Pending]);
 }
 
 #[test]
@@ -228,48 +198,26 @@ fn restored_verdict_stays_until_there_is_evidence() {
         let verdict = Verdict::new(State::Dead, &Cause::Missed(9), Moment(1_000_000));
         publisher.live.published.verdicts.set(target, verdict);
     }
-    publisher.publish(vec![Report::Fleet(fleet(
-        ["a", "b"].map(|name| Some(name.into())).into_iter(),
-    ))]);
+    publisher
+        .publish(vec![Report::Fleet(fleet(["a", "b"].map(|name| Some(name.into())).into_iter()))]);
     publisher.publish(vec![
         opinion(0, State::Critical, 2_000_000),
         opinion(1, State::Critical, 2_000_000),
     ]);
-    assert_eq!(
-        publisher.live.published.verdicts.get(dead).since(),
-        Moment(1_000_000)
-    );
-    publisher.publish(vec![
-        opinion(0, State::Dead, 3_000_000),
-        opinion(1, State::Up, 3_000_000),
-    ]);
-    assert_eq!(
-        publisher.live.published.verdicts.get(dead).since(),
-        Moment(1_000_000)
-    );
-    assert_eq!(
-        publisher.live.published.verdicts.get(back).state(),
-        State::Up
-    );
+    assert_eq!(publisher.live.published.verdicts.get(dead).since(), Moment(1_000_000));
+    publisher.publish(vec![opinion(0, State::Dead, 3_000_000), opinion(1, State::Up, 3_000_000)]);
+    assert_eq!(publisher.live.published.verdicts.get(dead).since(), Moment(1_000_000));
+    assert_eq!(publisher.live.published.verdicts.get(back).state(), State::Up);
     publisher.publish(vec![opinion(1, State::Critical, 4_000_000)]);
-    assert_eq!(
-        publisher.live.published.verdicts.get(back).state(),
-        State::Critical
-    );
+    assert_eq!(publisher.live.published.verdicts.get(back).state(), State::Critical);
 }
 
 #[test]
 fn first_answer_ends_an_outage_of_the_last_run() {
     let mut publisher = publisher(2);
-    publisher.publish(vec![Report::Fleet(fleet(
-        ["a", "b"].map(|name| Some(name.into())).into_iter(),
-    ))]);
-    let id = |name: &str| {
-        Subject::Target(TargetId {
-            group: "web".into(),
-            target: name.into(),
-        })
-    };
+    publisher
+        .publish(vec![Report::Fleet(fleet(["a", "b"].map(|name| Some(name.into())).into_iter()))]);
+    let id = |name: &str| Subject::Target(TargetId { group: "web".into(), target: name.into() });
     publisher.last_run.unwell = ["a", "b"].map(|name| (id(name), State::Dead)).into();
     publisher.publish(vec![
         opinion(0, State::Up, 1),
@@ -280,12 +228,8 @@ fn first_answer_ends_an_outage_of_the_last_run() {
     let changes = events[2..].iter().map(|event| (event.from, event.to));
     assert_eq!(
         changes.collect::<Vec<_>>(),
-        [
-            (State::Dead, State::Up),
-            (State::Pending, State::Critical),
-            (State::Critical, State::Up)
-        ]
-        .map(|(from, to)| (Some(from), Some(to)))
+        [(State::Dead, State::Up), (State::Pending, State::Critical), (State::Critical, State::Up)]
+            .map(|(from, to)| (Some(from), Some(to)))
     );
     assert!(publisher.last_run.unwell.is_empty());
 }
@@ -314,15 +258,8 @@ fn mass_failure_is_shown_once_its_first_host_is_dead() {
 
 fn publisher_with_200_dead_groups() -> Publisher {
     let mut fleet = Fleet::clone(&fleet((0..2_000).map(|host| Some(host.to_string()))));
-    fleet.groups = (0..200)
-        .map(|group| Group::named(&group.to_string()))
-        .collect();
-    fleet.classes = (0..200)
-        .map(|group| Class {
-            group,
-            ..Class::default()
-        })
-        .collect();
+    fleet.groups = (0..200).map(|group| Group::named(&group.to_string())).collect();
+    fleet.classes = (0..200).map(|group| Class { group, ..Class::default() }).collect();
     for host in 0..2_000 {
         fleet.targets[host].as_mut().unwrap().class.0 = host as u16 / 10;
     }
@@ -414,10 +351,7 @@ fn changes_while_flapping_are_recorded_but_not_logged() {
     let flapping: Vec<_> = deaths.map(|event| event.is_flapping).collect();
     assert_eq!(flapping, [false, false, false, true, true]);
     let told = live.events.count(|_, to| to == Some(State::Dead));
-    assert_eq!(
-        (told, live.published.flapping.all()),
-        (3, [RowIndex(0)].into())
-    );
+    assert_eq!((told, live.published.flapping.all()), (3, [RowIndex(0)].into()));
     publisher.settle(Moment(30 * MINUTE));
     assert!(live.published.flapping.all().is_empty());
 }
@@ -435,12 +369,7 @@ fn opinions(hosts: std::ops::Range<u32>, state: State, at: u64) -> Vec<Report> {
 }
 
 fn state(publisher: &Publisher, host: u32) -> State {
-    publisher
-        .live
-        .published
-        .verdicts
-        .get(TargetIndex(host))
-        .state()
+    publisher.live.published.verdicts.get(TargetIndex(host)).state()
 }
 
 /// Returns a publisher of 20 hosts that have fallen silent together and are `unknown` for it.
@@ -523,10 +452,7 @@ fn hold_outlives_a_restart() {
     for second in [62, 82] {
         after.judge_deferred(Moment(second * 1_000_000_000));
     }
-    assert_eq!(
-        [0, 1].map(|host| state(&after, host)),
-        [State::Dead, State::Up]
-    );
+    assert_eq!([0, 1].map(|host| state(&after, host)), [State::Dead, State::Up]);
 }
 
 #[test]
@@ -599,11 +525,7 @@ fn service_on_a_live_host_is_dead_during_a_mass_failure() {
             TargetIndex(host),
             "db".into(),
             [host.into(), 1],
-            SessionPolicy {
-                timeout: 0,
-                interval: 0,
-                critical_after: 2,
-            },
+            SessionPolicy { timeout: 0, interval: 0, critical_after: 2 },
         )
     };
     fleet.services = vec![Some(service(0)), Some(service(1))];
@@ -612,14 +534,9 @@ fn service_on_a_live_host_is_dead_during_a_mass_failure() {
         let silent = (1..20).map(|host| opinion(host, state, at));
         publisher.publish(silent.chain([opinion(0, State::Up, at)]).collect());
     }
-    let up = Opinion {
-        state: State::Up,
-        beats: None,
-    };
+    let up = Opinion { state: State::Up, beats: None };
     let ping_state = PingState::in_state(State::Up);
-    live.observed
-        .target_states
-        .set(TargetIndex(0), ping_state, up);
+    live.observed.target_states.set(TargetIndex(0), ping_state, up);
     let dead = |host| Report::Opinion {
         target: TargetIndex(host),
         service: Some(ServiceIndex(host)),
@@ -628,11 +545,7 @@ fn service_on_a_live_host_is_dead_during_a_mass_failure() {
         at: Moment(4),
     };
     publisher.publish(vec![dead(0), dead(1)]);
-    let states = [0, 1].map(|service| {
-        live.published
-            .service_verdicts
-            .get(ServiceIndex(service))
-            .state()
-    });
+    let states =
+        [0, 1].map(|service| live.published.service_verdicts.get(ServiceIndex(service)).state());
     assert_eq!(states, [State::Dead, State::Unknown]);
 }

@@ -32,9 +32,8 @@ pub struct AddedTargets {
 
 impl AddedTargets {
     pub async fn read(folder: &Path) -> Self {
-        let read = FILE.read_in_time(folder, |json| {
-            FILE.parse_json(&json, |saved: &Self| saved.format)
-        });
+        let read =
+            FILE.read_in_time(folder, |json| FILE.parse_json(&json, |saved: &Self| saved.format));
         read.await.unwrap_or_default()
     }
 
@@ -51,8 +50,7 @@ impl AddedTargets {
     }
 
     pub fn is_overdue(&self) -> bool {
-        self.first_change
-            .is_some_and(|at| at.elapsed() >= MAX_AGE_OF_ADDED)
+        self.first_change.is_some_and(|at| at.elapsed() >= MAX_AGE_OF_ADDED)
     }
 
     pub fn save(&self, folder: &Path) -> io::Result<()> {

@@ -81,22 +81,15 @@ enum Record<'a> {
 
 impl Record<'_> {
     fn start(time: u64, is_complete: bool) -> Self {
-        Self::Start {
-            format: FILE.format,
-            time,
-            offset: clock::offset(),
-            is_complete,
-        }
+        Self::Start { format: FILE.format, time, offset: clock::offset(), is_complete }
     }
 }
 
 impl SavedCounters {
     /// Reads what an earlier run has saved in `folder`. A file that cannot be used is set aside.
     pub async fn read(folder: &Path) -> Option<Self> {
-        let (saved, added) = tokio::join!(
-            FILE.read_in_time(folder, Self::parse),
-            AddedTargets::read(folder)
-        );
+        let (saved, added) =
+            tokio::join!(FILE.read_in_time(folder, Self::parse), AddedTargets::read(folder));
         let saved = saved?.with_newer_sessions(folder).await;
         saved.with_targets(&added.targets)
     }
@@ -173,9 +166,7 @@ impl SavedCounters {
         folder: &Path,
     ) -> io::Result<u64> {
         let time = clock::realtime();
-        FILE.replace(folder, &|file| {
-            writer::write(exporter, earlier, time, is_complete, file)
-        })?;
+        FILE.replace(folder, &|file| writer::write(exporter, earlier, time, is_complete, file))?;
         AddedTargets::remove(folder);
         Ok(time)
     }
@@ -197,10 +188,8 @@ impl SavedCounters {
         received: &ReceiveCounters,
     ) {
         let numbers = group_numbers(fleet);
-        let mut sum = Received {
-            rtt: vec![Histogram::default(); fleet.groups.len()],
-            ..Received::default()
-        };
+        let mut sum =
+            Received { rtt: vec![Histogram::default(); fleet.groups.len()], ..Received::default() };
         let (mut series, mut groups) = (HashMap::new(), Vec::<(Arc<str>, _)>::new());
         for record in self.records().flatten() {
             match record {
@@ -239,11 +228,7 @@ impl SavedCounters {
         has_verdicts: bool,
         is_wanted: &dyn Fn(TargetIndex) -> bool,
     ) -> Vec<bool> {
-        let mut targets = TargetFinder {
-            fleet,
-            next: TargetIndex(0),
-            label: String::new(),
-        };
+        let mut targets = TargetFinder { fleet, next: TargetIndex(0), label: String::new() };
         let mut is_known = vec![false; fleet.targets.len()];
         let (mut target, mut count) = (None, 0);
         for (group, record) in self.target_records(has_verdicts) {
@@ -264,9 +249,7 @@ impl SavedCounters {
                     }
                 }
                 Record::TargetRtt(buckets, sum_ns) => {
-                    live.observed
-                        .rtt_histograms
-                        .set(target, &from_sparse(&buckets, sum_ns));
+                    live.observed.rtt_histograms.set(target, &from_sparse(&buckets, sum_ns));
                 }
                 Record::Service(name, session) => {
                     let mut services = fleet.services_of(target);
@@ -280,9 +263,8 @@ impl SavedCounters {
                     states.set_scheduled(target, counts as u32, (counts >> 32) as u32);
                 }
                 Record::Silence(name, silence) => {
-                    if let Some((index, _)) = fleet
-                        .services_of(target)
-                        .find(|(_, known)| *known.name == *name)
+                    if let Some((index, _)) =
+                        fleet.services_of(target).find(|(_, known)| *known.name == *name)
                     {
                         live.observed.sessions.set_silence(
                             index,
@@ -307,12 +289,7 @@ impl SavedCounters {
         let (mut is_complete, mut convert) = (false, None);
         self.records().flatten().filter_map(move |mut record| {
             match &mut record {
-                Record::Start {
-                    time,
-                    offset,
-                    is_complete: all,
-                    ..
-                } => {
+                Record::Start { time, offset, is_complete: all, .. } => {
                     (is_complete, convert) =
                         (*all, has_verdicts.then(|| by_this_clock(*time, *offset)));
                     return None;
@@ -332,12 +309,7 @@ impl SavedCounters {
                     return None;
                 }
                 Record::TargetRtt(..) | Record::Silence(..) => {}
-                Record::Service(
-                    _,
-                    SavedSession {
-                        counts, at, memory, ..
-                    },
-                ) => {
+                Record::Service(_, SavedSession { counts, at, memory, .. }) => {
                     if !is_complete {
                         *counts = ServiceCounts::default();
                     }
@@ -362,28 +334,19 @@ impl SavedCounters {
     ) -> impl Iterator<Item = Record<'a>> {
         let numbers = group_numbers(fleet);
         let mut is_missing = false;
-        self.target_records(has_verdicts)
-            .filter_map(move |(group, mut record)| {
-                if let Record::Target(number, name, _) = &mut record {
-                    let id = TargetId {
-                        group,
-                        target: (*name).into(),
-                    };
-                    is_missing = fleet.is_incomplete(&id.group) && fleet.find(&id).is_none();
-                    *number = numbers.get(&*id.group).copied().unwrap_or(u32::MAX);
-                }
-                is_missing.then_some(record)
-            })
+        self.target_records(has_verdicts).filter_map(move |(group, mut record)| {
+            if let Record::Target(number, name, _) = &mut record {
+                let id = TargetId { group, target: (*name).into() };
+                is_missing = fleet.is_incomplete(&id.group) && fleet.find(&id).is_none();
+                *number = numbers.get(&*id.group).copied().unwrap_or(u32::MAX);
+            }
+            is_missing.then_some(record)
+        })
     }
 }
 
 fn group_numbers(fleet: &Fleet) -> HashMap<&str, u32> {
-    fleet
-        .groups
-        .iter()
-        .map(|group| &*group.name)
-        .zip(0..)
-        .collect()
+    fleet.groups.iter().map(|group| &*group.name).zip(0..).collect()
 }
 
 /// Finds the targets of the last run in the fleet. It tries the next index first, because the order rarely changes and a million
@@ -422,17 +385,12 @@ fn restore_session(live: &Live, index: ServiceIndex, service: &Service, mut sess
     let has_failed = matches!(cause, Cause::FailureReported(_));
     session.memory.details.failed = if has_failed { session.seq } else { 0 };
     let rows = live.observed.table.rows();
-    live.observed
-        .sessions
-        .restore(rows, index, service.identity, &session);
+    live.observed.sessions.restore(rows, index, service.identity, &session);
 }
 
 /// Returns the histogram of a [`Record::TargetRtt`].
 fn from_sparse(buckets: &[(u8, u32)], sum_ns: u64) -> RttHistogram {
-    let mut rtt = RttHistogram {
-        sum_ns,
-        ..RttHistogram::EMPTY
-    };
+    let mut rtt = RttHistogram { sum_ns, ..RttHistogram::EMPTY };
     for &(bucket, pongs) in buckets {
         if let Some(count) = rtt.buckets.get_mut(usize::from(bucket)) {
             *count = pongs;

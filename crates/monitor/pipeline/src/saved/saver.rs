@@ -93,9 +93,7 @@ impl StateSaver {
             let fault = written
                 .err()
                 .map(|error| format!("{} {}: {error}", MESSAGES.failure, self.folder.display()));
-            live.extensions
-                .board::<Faults>()
-                .set(FaultSource::SavedState, fault);
+            live.extensions.board::<Faults>().set(FaultSource::SavedState, fault);
             sleep(pause_after(started.elapsed(), VERDICTS_PAUSE)).await;
             if live.fleet.load().is_large() {
                 sleep(LARGE_FLEET_PAUSE).await;
@@ -115,9 +113,7 @@ impl StateSaver {
             let fleet = live.fleet.load_full();
             saved.take_if(|(_, added)| added.is_overdue());
             // After a kill, only target names and service sessions are restored, so only their changes are worth a save.
-            let is_changed = saved
-                .as_ref()
-                .is_none_or(|(old, _)| !Arc::ptr_eq(old, &fleet))
+            let is_changed = saved.as_ref().is_none_or(|(old, _)| !Arc::ptr_eq(old, &fleet))
                 || !fleet.services.is_empty();
             if live.observed.probers.is_ready() && is_changed {
                 let known = saved.filter(|_| fleet.is_large() && fleet.services.is_empty());
@@ -158,13 +154,7 @@ impl StateSaver {
 
     fn writer(&self, save: impl Save) -> Box<dyn FnOnce() -> io::Result<()> + Send> {
         let saver = self.clone();
-        Box::new(move || {
-            save(
-                &saver.exporter,
-                saver.earlier.upgrade().as_deref(),
-                &saver.folder,
-            )
-        })
+        Box::new(move || save(&saver.exporter, saver.earlier.upgrade().as_deref(), &saver.folder))
     }
 }
 

@@ -41,17 +41,9 @@ const SECOND: u64 = 1_000_000_000;
 
 /// Returns a fleet of these targets, each with a service of the same name, in two groups.
 fn fleet(names: &[&str]) -> Fleet {
-    let group = |name: &str| Group {
-        name: name.into(),
-        labels: Arc::default(),
-        gone: false,
-        min_up: None,
-    };
-    let class = |group| Class {
-        group,
-        own_histogram: true,
-        ..Class::default()
-    };
+    let group =
+        |name: &str| Group { name: name.into(), labels: Arc::default(), gone: false, min_up: None };
+    let class = |group| Class { group, own_histogram: true, ..Class::default() };
     let target = |name: &&str| {
         Some(Target {
             name: Name::Given((**name).into()),
@@ -64,11 +56,7 @@ fn fleet(names: &[&str]) -> Fleet {
             TargetIndex(number),
             (**name).into(),
             [number.into(), 7],
-            SessionPolicy {
-                timeout: 0,
-                interval: 0,
-                critical_after: 2,
-            },
+            SessionPolicy { timeout: 0, interval: 0, critical_after: 2 },
         ))
     };
     Fleet {
@@ -94,14 +82,7 @@ impl Run {
         live.fleet.store(Arc::new(fleet.clone()));
         let received = Arc::new(ReceiveCounters::default());
         let metrics = Arc::new(MonitorMetrics::new());
-        Self {
-            exporter: Exporter {
-                live,
-                metrics,
-                sources: vec![received.clone()],
-            },
-            received,
-        }
+        Self { exporter: Exporter { live, metrics, sources: vec![received.clone()] }, received }
     }
 
     /// Begins with what another run has left.
@@ -132,22 +113,14 @@ impl Run {
     /// A service hears a beat, as the prober notes it.
     fn beat(&self, service: u32, seq: u32, at: Moment) {
         let (live, index) = (self.live(), ServiceIndex(service));
-        let beat = Message {
-            boot: 5,
-            ..Message::beat(service.into(), 7, seq, 9, at.0)
-        };
-        live.observed
-            .sessions
-            .row(live.observed.table.rows(), index)
-            .open_session(&beat, at.0);
+        let beat = Message { boot: 5, ..Message::beat(service.into(), 7, seq, 9, at.0) };
+        live.observed.sessions.row(live.observed.table.rows(), index).open_session(&beat, at.0);
         (live.observed.sessions).remember(index, 9, &SessionDetails::default().into());
     }
 
     fn counts(&self, target: u32) -> TargetCounts {
         let (target, live) = (TargetIndex(target), self.live());
-        live.observed
-            .target_states
-            .counts(live.observed.table.rows(), target)
+        live.observed.target_states.counts(live.observed.table.rows(), target)
     }
 }
 
@@ -165,11 +138,7 @@ async fn verdicts_survive_a_restart() {
     let mass_failure = Cause::MassFailure(Arc::default());
     for (target, cause) in [(3, mass_failure), (4, Cause::PingsUnsent)] {
         let unknown = Verdict::new(State::Unknown, &cause, since);
-        before
-            .live()
-            .published
-            .verdicts
-            .set(TargetIndex(target), unknown);
+        before.live().published.verdicts.set(TargetIndex(target), unknown);
     }
     let failure = MassFailure {
         scope: FailureScope::Group,
@@ -178,11 +147,7 @@ async fn verdicts_survive_a_restart() {
         silent: vec![("a".into(), 1)],
         since,
     };
-    before
-        .live()
-        .published
-        .mass_failures
-        .store(vec![failure].into());
+    before.live().published.mass_failures.store(vec![failure].into());
     before.save(folder.path());
 
     let after = Run::after(folder.path(), &fleet(&["x", "b", "c", "new", "d", "e"])).await;
@@ -191,16 +156,9 @@ async fn verdicts_survive_a_restart() {
     assert_eq!(verdict.state(), State::Dead);
     assert_eq!(verdict.cause(|_| "".into()), Cause::Missed(3));
     assert!(verdict.since().0.abs_diff(since.0) < 100_000_000);
-    assert_eq!(
-        [a, c].map(|target| verdicts.get(target).state()),
-        [State::Pending; 2]
-    );
+    assert_eq!([a, c].map(|target| verdicts.get(target).state()), [State::Pending; 2]);
     let states = [4, 5].map(|target| verdicts.get(TargetIndex(target)).state());
-    assert_eq!(
-        states,
-        [State::Unknown, State::Pending],
-        "d was dead in a mass failure"
-    );
+    assert_eq!(states, [State::Unknown, State::Pending], "d was dead in a mass failure");
     let failures = after.live().published.mass_failures.load();
     assert_eq!(
         failures[0].to_string(),
@@ -208,10 +166,7 @@ async fn verdicts_survive_a_restart() {
     );
     assert!(failures[0].since.0.abs_diff(since.0) < 100_000_000);
     let new = after.live().last_run.new_targets.get().unwrap();
-    assert_eq!(
-        new.iter().map(|id| &*id.target).collect::<Vec<_>>(),
-        ["x", "new"]
-    );
+    assert_eq!(new.iter().map(|id| &*id.target).collect::<Vec<_>>(), ["x", "new"]);
 }
 
 #[tokio::test]
@@ -221,11 +176,7 @@ async fn changes_are_known_even_if_the_monitor_was_killed_before_it_saved() {
     let before = Run::new(&fleet);
     let dead = Verdict::new(State::Dead, &Cause::Missed(3), clock::monotonic());
     for target in 0..3 {
-        before
-            .live()
-            .published
-            .verdicts
-            .set(TargetIndex(target), dead);
+        before.live().published.verdicts.set(TargetIndex(target), dead);
         let service = ServiceIndex(target);
         before.live().published.service_verdicts.set(service, dead);
     }
@@ -258,16 +209,9 @@ async fn changes_are_known_even_if_the_monitor_was_killed_before_it_saved() {
     let live = after.live();
     let hosts = [0, 1, 2].map(|target| live.published.verdicts.get(TargetIndex(target)).state());
     assert_eq!(hosts, [State::Pending, State::Pending, State::Dead]);
-    let services = [0, 1, 2, 3].map(|service| {
-        live.published
-            .service_verdicts
-            .get(ServiceIndex(service))
-            .state()
-    });
-    assert_eq!(
-        services,
-        [State::Dead, State::Dead, State::Pending, State::Dead]
-    );
+    let services = [0, 1, 2, 3]
+        .map(|service| live.published.service_verdicts.get(ServiceIndex(service)).state());
+    assert_eq!(services, [State::Dead, State::Dead, State::Pending, State::Dead]);
 }
 
 #[tokio::test]
@@ -277,10 +221,8 @@ async fn sessions_survive_a_restart() {
     let before = Run::new(&fleet);
     let now = clock::monotonic();
     let services = [0, 1, 2].map(ServiceIndex);
-    for (service, cause) in [
-        (1, Cause::FailureReported("failed".into())),
-        (2, Cause::SessionEnded),
-    ] {
+    for (service, cause) in [(1, Cause::FailureReported("failed".into())), (2, Cause::SessionEnded)]
+    {
         let verdict = Verdict::new(State::Dead, &cause, now);
         let verdicts = &before.live().published.service_verdicts;
         verdicts.set(ServiceIndex(service), verdict);
@@ -305,22 +247,14 @@ async fn sessions_survive_a_restart() {
         assert_eq!(newest.seq, 41);
         assert!(newest.at.abs_diff(now.0) < 100_000_000);
         assert_eq!(row.received(), 2);
-        assert_eq!(
-            (row.boot(), newest.time),
-            (5, sender_time(now.0)),
-            "which refuse a replay"
-        );
+        assert_eq!((row.boot(), newest.time), (5, sender_time(now.0)), "which refuse a replay");
     }
 
     // Without verdicts nobody knows who lives, but replays are still refused.
     fs::remove_file(folder.path().join("verdicts.json.gz")).unwrap();
     let after = Run::after(folder.path(), &fleet).await;
     let live = after.live();
-    let newest = live
-        .observed
-        .sessions
-        .row(live.observed.table.rows(), services[1])
-        .newest_beat();
+    let newest = live.observed.sessions.row(live.observed.table.rows(), services[1]).newest_beat();
     assert_eq!((newest.at, newest.seq), (0, 41));
     let sessions = &live.observed.sessions;
     let boot = sessions.row(live.observed.table.rows(), services[1]).boot();
@@ -353,15 +287,10 @@ async fn file_of_another_version_is_set_aside() {
 fn files_are_as_small_as_documented() {
     const HOSTS: u32 = 10_000;
     let folder = tempfile::tempdir().unwrap();
-    let names: Vec<_> = (0..HOSTS)
-        .map(|host| format!("web-{host}.example.org"))
-        .collect();
+    let names: Vec<_> = (0..HOSTS).map(|host| format!("web-{host}.example.org")).collect();
     let names: Vec<_> = names.iter().map(|name| &**name).collect();
     let mut fleet = fleet(&names);
-    fleet
-        .classes
-        .iter_mut()
-        .for_each(|class| class.own_histogram = false);
+    fleet.classes.iter_mut().for_each(|class| class.own_histogram = false);
     let size = |name: &str| fs::metadata(folder.path().join(name)).unwrap().len();
     let run = Run::new(&fleet);
     for host in 0..HOSTS {
@@ -375,9 +304,7 @@ fn files_are_as_small_as_documented() {
         };
         let target = TargetIndex(host);
         let live = run.live();
-        live.observed
-            .target_states
-            .set_counts(live.observed.table.rows(), target, counts);
+        live.observed.target_states.set_counts(live.observed.table.rows(), target, counts);
         let since = Moment(u64::from(missed) * SECOND);
         let dead = Verdict::new(State::Dead, &Cause::Missed(3), since);
         run.live().published.verdicts.set(target, dead);
@@ -391,10 +318,7 @@ fn files_are_as_small_as_documented() {
     run.save(folder.path());
     let service = size("counters.gz") / u64::from(HOSTS) - hosts[1];
     let are_small = hosts[0] <= 15 && hosts[1] <= 20 && service <= 40;
-    assert!(
-        are_small,
-        "{hosts:?}, {service} bytes: docs/internals/formats.md"
-    );
+    assert!(are_small, "{hosts:?}, {service} bytes: docs/internals/formats.md");
 }
 
 /// Both files of a run that has counted something, packed.

@@ -85,9 +85,7 @@ impl<F: Fn() -> I, I: Iterator<Item = SavedTarget>> Serialize for LazyList<F> {
 impl SavedVerdicts {
     /// Reads what an earlier run has saved in `folder`, if that is not too long ago. A file that cannot be used is set aside.
     pub async fn read(folder: &Path) -> Option<Self> {
-        let mut saved = FILE
-            .read_in_time(folder, |content| Self::parse(&content))
-            .await?;
+        let mut saved = FILE.read_in_time(folder, |content| Self::parse(&content)).await?;
         // The clock may have been set back.
         let age = Duration::from_nanos(clock::realtime().abs_diff(saved.time));
         if age >= MAX_AGE {
@@ -115,30 +113,18 @@ impl SavedVerdicts {
 
     /// Takes the changes since the verdicts were saved, newest first.
     fn forget_changed(&mut self, changes: &[PastEvent]) {
-        let newest: HashMap<_, _> = changes
-            .iter()
-            .rev()
-            .map(|change| (change.subject(), change.to))
-            .collect();
+        let newest: HashMap<_, _> =
+            changes.iter().rev().map(|change| (change.subject(), change.to)).collect();
         let has_changed = |subject: Subject, verdict: Verdict| {
             let to = newest.get(&subject);
             to.is_some_and(|&to| to != Some(verdict.state()))
         };
-        for SavedTarget {
-            id,
-            verdict,
-            services,
-            ..
-        } in &mut self.targets
-        {
+        for SavedTarget { id, verdict, services, .. } in &mut self.targets {
             if has_changed(Subject::Target(id.clone()), *verdict) {
                 *verdict = Verdict::default();
             }
             services.retain(|(service, verdict)| {
-                let id = ServiceId {
-                    target: id.clone(),
-                    service: (**service).into(),
-                };
+                let id = ServiceId { target: id.clone(), service: (**service).into() };
                 !has_changed(Subject::Service(id), *verdict)
             });
         }
@@ -148,21 +134,11 @@ impl SavedVerdicts {
     /// and return their hosts to the load balancer.
     fn add_dead_services(&mut self, changes: &[PastEvent]) {
         let mut seen = HashSet::new();
-        let newest = changes
-            .iter()
-            .filter(|change| seen.insert(change.subject()));
-        let mut positions: HashMap<_, _> = self
-            .targets
-            .iter()
-            .map(|target| target.id.clone())
-            .zip(0..)
-            .collect();
+        let newest = changes.iter().filter(|change| seen.insert(change.subject()));
+        let mut positions: HashMap<_, _> =
+            self.targets.iter().map(|target| target.id.clone()).zip(0..).collect();
         for change in newest.filter(|change| change.to == Some(State::Dead)) {
-            let Subject::Service(ServiceId {
-                target: id,
-                service,
-            }) = change.subject()
-            else {
+            let Subject::Service(ServiceId { target: id, service }) = change.subject() else {
                 continue;
             };
             let position = *positions.entry(id.clone()).or_insert_with(|| {
@@ -176,10 +152,7 @@ impl SavedVerdicts {
             });
             let services = &mut self.targets[position].services;
             if services.iter().all(|(name, _)| **name != *service) {
-                let since = change
-                    .time
-                    .saturating_mul(1_000_000)
-                    .saturating_sub(self.offset);
+                let since = change.time.saturating_mul(1_000_000).saturating_sub(self.offset);
                 let dead = Verdict::new(State::Dead, &Cause::SessionEnded, Moment(since));
                 services.push((service.to_string(), dead));
             }
@@ -194,36 +167,27 @@ impl SavedVerdicts {
     /// Returns the current verdicts.
     fn current(snapshot: &Snapshot<'_>, observed: &Observed) -> impl Iterator<Item = SavedTarget> {
         let fleet = &snapshot.fleet;
-        let not_up = snapshot
-            .live
-            .published
-            .verdicts
-            .other_than_up(fleet.targets.len());
+        let not_up = snapshot.live.published.verdicts.other_than_up(fleet.targets.len());
         let verdicts = &snapshot.live.published.service_verdicts;
-        let down = verdicts
-            .services_other_than_up(fleet.services.len())
-            .into_iter();
+        let down = verdicts.services_other_than_up(fleet.services.len()).into_iter();
         let down = down.filter(|&service| is_down(verdicts.get(service)));
-        let hosts: Vec<_> = down
-            .filter_map(|service| Some(fleet.service(service)?.target))
-            .collect();
-        union(&[&not_up, &hosts])
-            .into_iter()
-            .filter_map(move |index| {
-                let target = fleet.target(index)?;
-                let services = fleet.services_of(index).filter_map(|(service, known)| {
-                    let verdict = snapshot.service_verdict(service);
-                    is_down(verdict).then(|| (known.name.to_string(), verdict))
-                });
-                let services: Vec<_> = services.collect();
-                let verdict = snapshot.verdict(index);
-                (is_down(verdict) || !services.is_empty()).then(|| SavedTarget {
-                    id: fleet.id_of(target),
-                    matched: MatchedName::of(observed, fleet, index),
-                    verdict,
-                    services,
-                })
+        let hosts: Vec<_> =
+            down.filter_map(|service| Some(fleet.service(service)?.target)).collect();
+        union(&[&not_up, &hosts]).into_iter().filter_map(move |index| {
+            let target = fleet.target(index)?;
+            let services = fleet.services_of(index).filter_map(|(service, known)| {
+                let verdict = snapshot.service_verdict(service);
+                is_down(verdict).then(|| (known.name.to_string(), verdict))
+            });
+            let services: Vec<_> = services.collect();
+            let verdict = snapshot.verdict(index);
+            (is_down(verdict) || !services.is_empty()).then(|| SavedTarget {
+                id: fleet.id_of(target),
+                matched: MatchedName::of(observed, fleet, index),
+                verdict,
+                services,
             })
+        })
     }
 
     /// Saves the current verdicts in `folder`, with the `earlier` verdicts of targets whose discovery source is still unread.
@@ -239,9 +203,7 @@ impl SavedVerdicts {
             time: clock::realtime(),
             offset: clock::offset(),
             targets: LazyList(|| {
-                let missing = earlier
-                    .iter()
-                    .flat_map(|saved| saved.missing_in(&snapshot.fleet));
+                let missing = earlier.iter().flat_map(|saved| saved.missing_in(&snapshot.fleet));
                 Self::current(&snapshot, &exporter.live.observed).chain(missing)
             }),
             mass_failures: snapshot.mass_failures().to_vec(),
@@ -270,13 +232,11 @@ impl SavedVerdicts {
     /// Continues the mass failures. To be called before the first fleet is probed.
     pub fn restore_mass_failures(&self, live: &Live) {
         let convert = by_this_clock(self.time, self.offset);
-        let failures = self.mass_failures.iter().map(|failure| MassFailure {
-            since: convert(failure.since),
-            ..failure.clone()
-        });
-        live.published
+        let failures = self
             .mass_failures
-            .store(Arc::new(failures.collect()));
+            .iter()
+            .map(|failure| MassFailure { since: convert(failure.since), ..failure.clone() });
+        live.published.mass_failures.store(Arc::new(failures.collect()));
     }
 
     /// Gives the wanted targets and their services their verdicts. To be called before they are probed.
@@ -287,13 +247,7 @@ impl SavedVerdicts {
             clock::monotonic().saturating_sub(live.observed.probers.age().as_nanos() as u64);
         let moved = |verdict: Verdict| verdict.at(convert(verdict.since()).min(started));
         let mut count = 0;
-        for SavedTarget {
-            id,
-            verdict,
-            services,
-            matched,
-        } in &self.targets
-        {
+        for SavedTarget { id, verdict, services, matched } in &self.targets {
             let Some(index) = fleet.find(id) else {
                 continue;
             };
@@ -319,10 +273,7 @@ impl SavedVerdicts {
             }
         }
         if count > 0 {
-            tracing::info!(
-                targets = count,
-                "{count} targets keep their verdicts of the last run"
-            );
+            tracing::info!(targets = count, "{count} targets keep their verdicts of the last run");
         }
     }
 }

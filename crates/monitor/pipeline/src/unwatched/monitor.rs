@@ -29,25 +29,16 @@ pub fn findings(live: &Live, metrics: &MonitorMetrics, now: Moment, time: u64) -
     let lists = metrics.files.all();
     faults.set_each(FaultSource::Discovery, discovery(metrics, &lists));
     let mut empty = empty_groups(metrics, &lists);
-    empty.extend(emptied_lists(
-        metrics,
-        &live.fleet.load().whole().groups,
-        SystemTime::now(),
-    ));
+    empty.extend(emptied_lists(metrics, &live.fleet.load().whole().groups, SystemTime::now()));
     faults.set_each(FaultSource::EmptyGroup, empty);
     faults.set(FaultSource::Overload, overload(metrics));
     let threads = supervisor::failures(now);
-    faults.set(
-        FaultSource::Thread,
-        first_of(threads.iter().map(ToString::to_string)),
-    );
+    faults.set(FaultSource::Thread, first_of(threads.iter().map(ToString::to_string)));
 
     let all = faults.all(now);
     let stops_pages =
         |fault: &Fault| fault.is_due && fault.cause == FaultSource::Notifications.cause();
-    metrics
-        .fitness
-        .set_pages_failing(all.iter().any(stops_pages));
+    metrics.fitness.set_pages_failing(all.iter().any(stops_pages));
     let incidents = live.incidents.current();
     let open = incidents.open.iter().map(|incident| &incident.headline);
     let open = open
@@ -91,16 +82,11 @@ fn discovery(metrics: &MonitorMetrics, lists: &Lists) -> BTreeMap<FaultSubject, 
                 id: format!("{group}/{condition}"),
                 title: format!("group {group} {title}"),
             };
-            errors
-                .entry(subject)
-                .or_default()
-                .push(without_content(error, &source));
+            errors.entry(subject).or_default().push(without_content(error, &source));
         }
     }
     let errors = errors.into_iter();
-    errors
-        .filter_map(|(subject, errors)| Some((subject, first_of(errors.into_iter())?)))
-        .collect()
+    errors.filter_map(|(subject, errors)| Some((subject, first_of(errors.into_iter())?))).collect()
 }
 
 /// Describes the error of a list without quoting the list, which may hold secrets.
@@ -133,9 +119,7 @@ fn emptied_lists(
     now: SystemTime,
 ) -> BTreeMap<FaultSubject, String> {
     // The clock may have been set back.
-    let mut emptied = metrics
-        .files
-        .emptied(&(now - EMPTIED_TIME..now + EMPTIED_TIME));
+    let mut emptied = metrics.files.emptied(&(now - EMPTIED_TIME..now + EMPTIED_TIME));
     if emptied.is_empty() {
         return BTreeMap::new();
     }
@@ -175,26 +159,15 @@ fn each_emptied_list_is_named_for_an_hour_unless_its_group_is_elastic_or_empty()
     let metrics = MonitorMetrics::default();
     let at = |minute| SystemTime::UNIX_EPOCH + Duration::from_mins(minute);
     let mut groups = ["web", "spot", "db"].map(Group::named);
-    groups[1].min_up = Some(heartprobe_fleet::MinUp {
-        hosts: 1,
-        after: Duration::ZERO,
-    });
-    metrics
-        .files
-        .set_empty_groups([("db".into(), String::new())].into());
+    groups[1].min_up = Some(heartprobe_fleet::MinUp { hosts: 1, after: Duration::ZERO });
+    metrics.files.set_empty_groups([("db".into(), String::new())].into());
     for Group { name, .. } in &groups {
-        metrics
-            .files
-            .set_emptied(name, 0, vec![(at(100), "lon.json".into())]);
-        metrics
-            .files
-            .set_emptied(name, 1, vec![(at(110), "fra.json".into())]);
+        metrics.files.set_emptied(name, 0, vec![(at(100), "lon.json".into())]);
+        metrics.files.set_emptied(name, 1, vec![(at(110), "fra.json".into())]);
     }
     let texts = |minute| {
         let subjects = emptied_lists(&metrics, &groups, at(minute)).into_keys();
-        let by_id: BTreeMap<_, _> = subjects
-            .map(|subject| (subject.id, subject.title))
-            .collect();
+        let by_id: BTreeMap<_, _> = subjects.map(|subject| (subject.id, subject.title)).collect();
         by_id.into_values().collect::<Vec<_>>()
     };
     assert_eq!(texts(159).len(), 2);

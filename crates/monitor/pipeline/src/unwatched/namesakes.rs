@@ -39,9 +39,7 @@ fn describe(snapshot: &Snapshot<'_>, now: Moment) -> Option<String> {
         let Some((claim, _)) = fleet.beat_sources(service).namesake else {
             return false;
         };
-        let lacks_address = fleet
-            .host_of(service)
-            .is_some_and(|host| host.address.is_none());
+        let lacks_address = fleet.host_of(service).is_some_and(|host| host.address.is_none());
         let is_unheard = claim != Claim::Sole
             && sessions.state(number) == State::Unknown
             && (lacks_address || !sessions.is_heard(number));

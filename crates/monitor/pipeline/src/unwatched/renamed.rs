@@ -43,9 +43,7 @@ fn find(snapshot: &Snapshot<'_>) -> Vec<TargetIndex> {
         sessions.is_named(number)
             && sessions.row(observed.table.rows(), number).identity() != service.identity
     });
-    let mut hosts: Vec<_> = by_pongs
-        .chain(by_beats.map(|(_, service)| service.target))
-        .collect();
+    let mut hosts: Vec<_> = by_pongs.chain(by_beats.map(|(_, service)| service.target)).collect();
     hosts.retain(|&host| {
         !checks[host].is_replaced()
             && snapshot.verdict(host).state() != State::Dead
@@ -66,11 +64,7 @@ fn describe(snapshot: &Snapshot<'_>) -> Option<String> {
     let examples = hosts.iter().filter_map(|&host| fleet.target(host));
     let examples = examples.map(|host| format!("{}/{}", fleet.group_of(host).name, host.label()));
     let examples = examples.take(EXAMPLES).collect::<Vec<_>>().join(", ");
-    let more = if hosts.len() > EXAMPLES {
-        " and others"
-    } else {
-        ""
-    };
+    let more = if hosts.len() > EXAMPLES { " and others" } else { "" };
     Some(format!(
         "{subject}: {examples}{more}; correct the target's name, or its address if that was reused"
     ))

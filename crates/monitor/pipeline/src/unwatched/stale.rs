@@ -34,11 +34,8 @@ impl StaleAddresses {
         now: Moment,
         time: u64,
     ) -> Vec<Finding> {
-        let (fleet, incidents, settings) = (
-            &overview.fleet,
-            live.incidents.current(),
-            live.incidents.settings.load(),
-        );
+        let (fleet, incidents, settings) =
+            (&overview.fleet, live.incidents.current(), live.incidents.settings.load());
         self.follow_names(live, fleet, now);
         let open = incidents
             .open
@@ -46,13 +43,7 @@ impl StaleAddresses {
             .map(|incident| &incident.headline)
             .filter(|headline| headline.kind == IncidentKind::Unwatched);
         let open = open.filter_map(|headline| {
-            Some((
-                headline
-                    .scope
-                    .finding()
-                    .filter(|id| id.starts_with(CAUSE))?,
-                &headline.labels,
-            ))
+            Some((headline.scope.finding().filter(|id| id.starts_with(CAUSE))?, &headline.labels))
         });
         let open: BTreeMap<_, _> = open.collect();
         let mut ids = std::iter::once(CAUSE.to_owned())
@@ -67,13 +58,9 @@ impl StaleAddresses {
                 continue;
             };
             let has = |name: &str, value: &str| fleet.label_of(target, name) == Some(value);
-            let known = open
-                .iter()
-                .find(|(_, labels)| labels.iter().all(|(name, value)| has(name, value)));
-            let (id, verdict) = (
-                known.map_or(&*free, |entry| entry.0),
-                overview.verdict(host),
-            );
+            let known =
+                open.iter().find(|(_, labels)| labels.iter().all(|(name, value)| has(name, value)));
+            let (id, verdict) = (known.map_or(&*free, |entry| entry.0), overview.verdict(host));
             let finding = findings.entry(id).or_insert_with(|| {
                 let group = [("group".into(), fleet.group_of(target).name.clone())];
                 let name = format!("{}/{}", group[0].1, target.label());
@@ -116,12 +103,8 @@ impl StaleAddresses {
         let stale = targets.filter_map(|(index, target)| {
             let is_watched =
                 fleet.class_of(target).pinged && fleet.group_of(target).min_up.is_none();
-            let since = names.get(
-                &*target
-                    .host_name()
-                    .filter(|_| is_watched)?
-                    .to_ascii_lowercase(),
-            )?;
+            let since =
+                names.get(&*target.host_name().filter(|_| is_watched)?.to_ascii_lowercase())?;
             Some((index, now.saturating_sub(nanos(since.elapsed()))))
         });
         self.hosts = stale.collect();

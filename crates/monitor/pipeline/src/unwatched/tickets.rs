@@ -19,10 +19,7 @@ pub(super) fn by_incident<'a>(
 ) -> BTreeMap<String, Vec<&'a Fault>> {
     let mut by_subject: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for fault in faults {
-        by_subject
-            .entry((&fault.cause, &fault.subject))
-            .or_default()
-            .push(fault);
+        by_subject.entry((&fault.cause, &fault.subject)).or_default().push(fault);
     }
     let mut taken: BTreeSet<_> = open.keys().map(|&id| id.to_owned()).collect();
     let mut by_id: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -84,8 +81,7 @@ mod tests {
         let open: Vec<_> = open.collect();
         let open = open.iter().map(|(id, headline)| (*id, headline));
         let all = by_incident(&faults, &open.collect()).into_iter();
-        all.map(|(id, faults)| format!("{id} {}", faults[0].text))
-            .collect()
+        all.map(|(id, faults)| format!("{id} {}", faults[0].text)).collect()
     }
 
     #[test]
@@ -104,10 +100,7 @@ mod tests {
         first.facts.subject = Some("web".to_owned());
         let faults = ["db", "web"].map(fault);
         let all = by_incident(&faults, &[("empty", &first)].into());
-        assert_eq!(
-            (&*all["empty"][0].text, &*all["empty/db"][0].text),
-            ("web", "db")
-        );
+        assert_eq!((&*all["empty"][0].text, &*all["empty/db"][0].text), ("web", "db"));
     }
 
     #[test]

@@ -28,9 +28,7 @@ impl DrainedHosts {
                 && wanted.is_none_or(|wanted| wanted.binary_search(&index).is_ok())
         };
         let extensions = overview.own.live.extensions.all();
-        let drained = extensions
-            .iter()
-            .flat_map(|one| one.drained(fleet, &is_wanted));
+        let drained = extensions.iter().flat_map(|one| one.drained(fleet, &is_wanted));
         let drained: Vec<_> = drained.collect();
         let named = drained.iter().take(NAMED);
         let named = named.filter_map(|&index| Some(fleet.id_of(fleet.target(index)?)));
@@ -54,8 +52,6 @@ pub(super) fn effects_on(overview: &Overview<'_>, index: TargetIndex) -> Vec<Act
         Some(since.ok()?.as_millis() as u64).filter(|_| !verdict.state().is_up())
     };
     let (id, extensions) = (fleet.id_of(target), overview.own.live.extensions.all());
-    let effects = extensions
-        .iter()
-        .flat_map(|one| one.effects_on(&id, &down_since));
+    let effects = extensions.iter().flat_map(|one| one.effects_on(&id, &down_since));
     effects.collect()
 }

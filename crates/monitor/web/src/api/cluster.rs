@@ -111,9 +111,7 @@ struct VotesQuery {
 }
 
 pub(super) fn router() -> Router<Arc<WebState>> {
-    Router::new()
-        .route("/cluster", get(get_cluster))
-        .route("/cluster/votes", get(get_votes))
+    Router::new().route("/cluster", get(get_cluster)).route("/cluster/votes", get(get_votes))
 }
 
 fn reader(state: &WebState) -> Result<&dyn ClusterReader, Problem> {

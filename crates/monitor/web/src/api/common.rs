@@ -70,10 +70,7 @@ async fn get_common(
 
 fn read(live: &Live, states: &StateList) -> CommonReport {
     let overview = live.overview();
-    let matcher = TargetMatcher {
-        states: Some(states),
-        ..TargetMatcher::default()
-    };
+    let matcher = TargetMatcher { states: Some(states), ..TargetMatcher::default() };
     // Why those in maintenance are down is known.
     let is_wanted = |index: &TargetIndex| {
         states.contains(overview.verdict(*index).state())
@@ -100,17 +97,9 @@ fn read(live: &Live, states: &StateList) -> CommonReport {
             IncidentScope::Network(prefix) if is_many => ("network".to_owned(), prefix),
             _ => return None,
         };
-        Some(CommonLabel {
-            label,
-            value,
-            targets,
-            of: finding.size.max(targets),
-        })
+        Some(CommonLabel { label, value, targets, of: finding.size.max(targets) })
     });
     let mut common: Vec<_> = common.take(LISTED).collect();
     sort_by_rank(&mut common, |found| -i128::from(found.targets));
-    CommonReport {
-        targets: bad.len() as u32,
-        common,
-    }
+    CommonReport { targets: bad.len() as u32, common }
 }

@@ -29,11 +29,9 @@ pub fn stream(
     parts: impl Stream<Item = io::Result<String>> + Send + 'static,
     missing: Option<&str>,
 ) -> Response {
-    let mut answer = (
-        [(header::CONTENT_TYPE, "text/csv; charset=utf-8")],
-        Body::from_stream(parts),
-    )
-        .into_response();
+    let mut answer =
+        ([(header::CONTENT_TYPE, "text/csv; charset=utf-8")], Body::from_stream(parts))
+            .into_response();
     if let Some(Ok(missing)) = missing.map(HeaderValue::try_from) {
         answer.headers_mut().insert(MISSING, missing);
     }

@@ -145,11 +145,7 @@ impl<'a> Zones<'a> {
         // Outside of any zone, all targets count.
         let is_server = !labels.is_empty() && fleet.class_of(target).probe.measures_server();
         let zone = self.0.entry(labels).or_default();
-        if is_server {
-            &mut zone.servers
-        } else {
-            zone.network.get_or_insert_default()
-        }
+        if is_server { &mut zone.servers } else { zone.network.get_or_insert_default() }
     }
 
     fn total(self) -> Samples {
@@ -202,9 +198,7 @@ async fn get_delays(
 ) -> Result<Response, Problem> {
     let overview = shared.web.exporter.live.overview();
     let scan = || Representation::json(&scan(&overview, &filter)?);
-    let report = shared
-        .delays
-        .get(&overview.fleet, filter.clone(), Instant::now(), scan)?;
+    let report = shared.delays.get(&overview.fleet, filter.clone(), Instant::now(), scan)?;
     Ok(report.answer(&headers))
 }
 
@@ -222,15 +216,10 @@ fn scan(overview: &Overview<'_>, filter: &DelayFilter) -> Result<DelayReport, Pr
     let mut groups = vec![Samples::default(); fleet.groups.len()];
     let (mut slowest, mut lossiest) = (Worst::default(), Worst::default());
     let topology = &overview.own.live.incidents.settings.load_full().topology;
-    let is_level = |level: &String| {
-        labels
-            .as_ref()
-            .is_some_and(|matchers| matchers.uses_label(level))
-    };
+    let is_level =
+        |level: &String| labels.as_ref().is_some_and(|matchers| matchers.uses_label(level));
     let finest = topology.iter().rposition(is_level);
-    let levels = finest
-        .filter(|_| matcher.group.is_none())
-        .map(|finest| &topology[..=finest]);
+    let levels = finest.filter(|_| matcher.group.is_none()).map(|finest| &topology[..=finest]);
     let mut zones = Zones::default();
     for (index, target) in fleet.iter() {
         // An error, because other clients must not get the result of half a pass.
@@ -242,9 +231,8 @@ fn scan(overview: &Overview<'_>, filter: &DelayFilter) -> Result<DelayReport, Pr
         }
         targets += 1;
         let class = fleet.class_of(target);
-        let zone = levels
-            .filter(|_| class.pinged)
-            .map(|levels| zones.samples_of(fleet, target, levels));
+        let zone =
+            levels.filter(|_| class.pinged).map(|levels| zones.samples_of(fleet, target, levels));
         if !overview.maintenance.contains_key(&index)
             && let Some(reading) = overview.reading(index)
         {

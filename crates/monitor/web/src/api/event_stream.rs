@@ -49,9 +49,7 @@ impl EventFilter {
     /// Returns the targets that `target` means in this fleet, which may have other labels.
     pub(super) fn meant_targets(&self, fleet: &Fleet) -> Vec<TargetId> {
         let named = self.target.iter().flat_map(|name| fleet.named(name));
-        named
-            .filter_map(|index| Some(fleet.id_of(fleet.target(index)?)))
-            .collect()
+        named.filter_map(|index| Some(fleet.id_of(fleet.target(index)?))).collect()
     }
 
     /// Returns whether an event is one of these. `meant` are the [`Self::meant_targets`].
@@ -60,9 +58,7 @@ impl EventFilter {
             // Its hosts are `GROUP/TARGET` or a selector.
             let hosts = &*event.target;
             let names = |label: &str, wanted: &str| {
-                hosts
-                    .split(',')
-                    .any(|one| one.split_once('=') == Some((label, wanted)))
+                hosts.split(',').any(|one| one.split_once('=') == Some((label, wanted)))
             };
             let (group, target) = hosts.split_once('/').unzip();
             return self.maintenance
@@ -144,15 +140,7 @@ impl EventStream {
             Some(missed) => (position(known), known, missed),
             None => (lagged(newest), newest, VecDeque::new()),
         };
-        Self {
-            live,
-            filter,
-            meant: Default::default(),
-            first: Some(first),
-            missed,
-            events,
-            last,
-        }
+        Self { live, filter, meant: Default::default(), first: Some(first), missed, events, last }
     }
 
     async fn next(&mut self) -> Option<sse::Event> {

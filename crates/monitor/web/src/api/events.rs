@@ -35,16 +35,8 @@ const CSV_PART: usize = 50_000;
 const INVALID_CURSOR: &str = "expected next of the answer before";
 
 /// The names of the columns of [`csv_row`].
-pub const CSV_HEAD: [&str; 8] = [
-    "time",
-    "group",
-    "target",
-    "service",
-    "from",
-    "to",
-    "cause",
-    "failed_checks",
-];
+pub const CSV_HEAD: [&str; 8] =
+    ["time", "group", "target", "service", "from", "to", "cause", "failed_checks"];
 
 /// Some of the events, newest first.
 #[derive(Debug, Serialize, Deserialize)]
@@ -152,8 +144,7 @@ struct EventCursor {
 impl EventCursor {
     /// Returns the time of its event, if that is a copy.
     fn time_of_copy(self) -> Option<u64> {
-        self.time
-            .filter(|&time| history::record::is_copy(self.id, time))
+        self.time.filter(|&time| history::record::is_copy(self.id, time))
     }
 
     /// Returns whether an event belongs on this page or a later one.
@@ -209,10 +200,7 @@ async fn list_events(
         // While the disk fails, those in memory are better than none.
         let (mut events, next) = find_page(&shared, &query, limit).await;
         let fleet = shared.web.exporter.live.whole_fleet();
-        for ListedEvent {
-            event, ambiguous, ..
-        } in &mut events
-        {
+        for ListedEvent { event, ambiguous, .. } in &mut events {
             *ambiguous = !event.is_maintenance() && fleet.is_ambiguous(&event.group, &event.target);
         }
         let begins = match next {
@@ -220,10 +208,8 @@ async fn list_events(
             Err(problem) if has_additions => return problem.into_response(),
             _ => None,
         };
-        let failure = next
-            .as_ref()
-            .err()
-            .map(|problem| format!("older events are missing: {}", problem.1));
+        let failure =
+            next.as_ref().err().map(|problem| format!("older events are missing: {}", problem.1));
         return answer(&EventPage {
             begins: begins.flatten().map(rfc3339),
             events,
@@ -235,20 +221,12 @@ async fn list_events(
         let Some((shared, query)) = asked else {
             return Ok(None);
         };
-        let (events, next) = find_page(
-            &shared,
-            &query,
-            query.limit.map_or(CSV_PART, |limit| limit.0),
-        )
-        .await;
-        let after = next
-            .map_err(|problem| io::Error::other(problem.1))?
-            .filter(|_| query.limit.is_none());
+        let (events, next) =
+            find_page(&shared, &query, query.limit.map_or(CSV_PART, |limit| limit.0)).await;
+        let after =
+            next.map_err(|problem| io::Error::other(problem.1))?.filter(|_| query.limit.is_none());
         let rows: Vec<_> = events.iter().map(|listed| csv_row(&listed.event)).collect();
-        Ok(Some((
-            csv::csv(&rows),
-            after.map(|_| (shared, PastQuery { after, ..query })),
-        )))
+        Ok(Some((csv::csv(&rows), after.map(|_| (shared, PastQuery { after, ..query })))))
     });
     let head = csv::csv(&[CSV_HEAD.map(str::to_owned)]);
     csv::stream(stream::iter([Ok(head)]).chain(parts), missing.as_deref())
@@ -327,13 +305,10 @@ async fn find(
     }
     let has_more = events.len() > limit;
     events.truncate(limit);
-    let next = events
-        .last()
-        .filter(|_| has_more)
-        .map(|&PastEvent { id, time, .. }| EventCursor {
-            id,
-            file,
-            time: (copied.length_within(&(0..u64::MAX)) > 0).then_some(time),
-        });
+    let next = events.last().filter(|_| has_more).map(|&PastEvent { id, time, .. }| EventCursor {
+        id,
+        file,
+        time: (copied.length_within(&(0..u64::MAX)) > 0).then_some(time),
+    });
     (events, Ok(next))
 }

@@ -52,7 +52,5 @@ async fn list_groups(Shared(shared): Shared<Arc<WebState>>) -> Response {
         summary,
         labels: label_texts(overview.fleet.groups[number].labels.iter()),
     });
-    answer(&GroupList {
-        groups: groups.collect(),
-    })
+    answer(&GroupList { groups: groups.collect() })
 }

@@ -128,14 +128,9 @@ struct IncidentFilter {
 impl IncidentFilter {
     fn matches(&self, incident: &Incident) -> bool {
         let headline = &incident.headline;
-        headline
-            .ended
-            .is_none_or(|ended| self.since.is_some_and(|since| ended >= since.0))
+        headline.ended.is_none_or(|ended| self.since.is_some_and(|since| ended >= since.0))
             && self.until.is_none_or(|until| headline.since < until.0)
-            && self
-                .group
-                .as_ref()
-                .is_none_or(|group| incident.groups.contains(group))
+            && self.group.as_ref().is_none_or(|group| incident.groups.contains(group))
             && self.kind.is_none_or(|kind| kind == headline.kind)
     }
 }
@@ -163,14 +158,7 @@ pub(super) fn new_first(incidents: &mut [Arc<Incident>], now: u64) -> usize {
             let lasts = incident.recovered.is_none();
             let is_shared = incident.peak > 1 && headline.pattern != Pattern::Restarts;
             let is_half = is_shared && (1..=2 * incident.affected).contains(&headline.total);
-            (
-                is_new(incident),
-                lasts,
-                headline.severity,
-                is_half,
-                is_shared,
-                headline.opened,
-            )
+            (is_new(incident), lasts, headline.severity, is_half, is_shared, headline.opened)
         }))
     });
     incidents.partition_point(|incident| is_new(incident))
@@ -208,14 +196,8 @@ pub async fn find(
 ) -> Result<Vec<Arc<Incident>>, Problem> {
     let current = shared.web.exporter.live.incidents.current();
     let known = current.open.iter().chain(current.ended());
-    let mut found: Vec<_> = known
-        .filter(|incident| is_wanted(incident))
-        .cloned()
-        .collect();
-    let oldest = current
-        .ended()
-        .last()
-        .and_then(|oldest| oldest.headline.ended);
+    let mut found: Vec<_> = known.filter(|incident| is_wanted(incident)).cloned().collect();
+    let oldest = current.ended().last().and_then(|oldest| oldest.headline.ended);
     if let missing @ 1.. = enough.saturating_sub(found.len())
         && let Some(since) = since.filter(|&since| Some(since) <= oldest)
     {
@@ -244,10 +226,8 @@ async fn list_incidents(
     let (first, PageSize(limit)) = (filter.after.0 as usize, filter.limit);
     let since = filter.since.map(|since| since.0);
     // All open ones are among them, whatever the limit.
-    let mut found = find(&shared, since, first + limit + 1, move |incident| {
-        filter.matches(incident)
-    })
-    .await?;
+    let mut found =
+        find(&shared, since, first + limit + 1, move |incident| filter.matches(incident)).await?;
     let new = new_first(&mut found, clock::unix_millis());
     let is_last = found.len() <= first + limit;
     let missing = describe_dropped(&shared, since.filter(|_| is_last)).await;
@@ -266,28 +246,21 @@ async fn list_incidents(
 
 /// Returns what is wrong with a host that is `up`, since the cause of its verdict does not say it.
 fn gray_failure(reading: &TargetReading<'_>) -> Option<String> {
-    let loss = reading
-        .loss()
-        .ratio()
-        .filter(|&loss| loss > 0.0)
-        .map(|loss| Measurement::Loss {
-            permille: (loss * 1e3) as u32,
-            one_path_of: None,
-            source_port: None,
-        });
+    let loss = reading.loss().ratio().filter(|&loss| loss > 0.0).map(|loss| Measurement::Loss {
+        permille: (loss * 1e3) as u32,
+        one_path_of: None,
+        source_port: None,
+    });
     let mtu = reading
         .mtu()
         .limit()
         .zip(reading.class.mtu)
         .map(|(passes, wanted)| Measurement::Mtu { passes, wanted });
     let baseline = reading.baseline();
-    let slow = baseline
-        .high()
-        .zip(baseline.usual())
-        .map(|(high, usual)| Measurement::Slow {
-            micros: high.as_micros() as u32,
-            usual_micros: usual.as_micros() as u32,
-        });
+    let slow = baseline.high().zip(baseline.usual()).map(|(high, usual)| Measurement::Slow {
+        micros: high.as_micros() as u32,
+        usual_micros: usual.as_micros() as u32,
+    });
     let texts: Vec<_> = [loss, mtu, slow]
         .iter()
         .flatten()
@@ -302,10 +275,7 @@ async fn get_incident(
     Path(id): Path<String>,
 ) -> Result<Response, Problem> {
     let live = &shared.web.exporter.live;
-    let missing = Problem(
-        StatusCode::NOT_FOUND,
-        format!("there is no incident {id:?}"),
-    );
+    let missing = Problem(StatusCode::NOT_FOUND, format!("there is no incident {id:?}"));
     let incident = match live.incidents.current().find(&id).cloned() {
         Some(incident) => incident,
         None => older(&shared, 0, 1, move |incident| incident.headline.id == id)
@@ -315,17 +285,12 @@ async fn get_incident(
     };
     let overview = live.overview();
     let members = incident.members.iter().map(|id| {
-        let known = overview
-            .fleet
-            .find(id)
-            .and_then(|index| overview.target(index));
+        let known = overview.fleet.find(id).and_then(|index| overview.target(index));
         IncidentMember {
             id: id.clone(),
             ambiguous: overview.fleet.is_ambiguous(&id.group, &id.target),
             state: known.as_ref().map(|known| known.verdict.state()),
-            behind: known
-                .as_ref()
-                .is_some_and(|known| overview.is_behind_dead_parent(known.index)),
+            behind: known.as_ref().is_some_and(|known| overview.is_behind_dead_parent(known.index)),
             cause: known.map(|known| {
                 overview
                     .reading(known.index)
@@ -345,9 +310,7 @@ async fn get_incident(
         if Some(&member.id) == dead_parent {
             return i128::MIN;
         }
-        member
-            .state
-            .map_or(1, |state| -i128::from(state.severity()))
+        member.state.map_or(1, |state| -i128::from(state.severity()))
     });
     let timeline = incident.timeline.iter().map(|milestone| IncidentMilestone {
         time: rfc3339(milestone.time),
@@ -391,11 +354,7 @@ mod tests {
             let mut incident = incident(id);
             incident.headline.opened = now - minutes * 60_000;
             incident.headline.severity = severity;
-            incident.affected = if id.ends_with("host") {
-                1
-            } else {
-                minutes as u32
-            };
+            incident.affected = if id.ends_with("host") { 1 } else { minutes as u32 };
             incident.peak = incident.affected;
             incident.recovered = id.starts_with("recovered").then_some(now);
             incident.headline.ended = id.starts_with("ended").then_some(now);
@@ -416,9 +375,7 @@ mod tests {
         .map(make);
         assert_eq!(new_first(&mut incidents, now), 5);
         assert_eq!(
-            incidents
-                .map(|incident| incident.headline.id.clone())
-                .join(", "),
+            incidents.map(|incident| incident.headline.id.clone()).join(", "),
             "most, rack, latest host, host, ticket, this morning, last week, recovered, ended last, ended first"
         );
     }

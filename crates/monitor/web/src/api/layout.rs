@@ -21,16 +21,12 @@ impl Part {
     /// Returns the characters of its targets, from a text with one ASCII character for each index.
     pub(super) fn pick(&self, all: &str) -> String {
         let runs = self.0.iter();
-        runs.map(|run| &all[run.start as usize..run.end as usize])
-            .collect()
+        runs.map(|run| &all[run.start as usize..run.end as usize]).collect()
     }
 
     /// Returns the values that its first target has for these labels.
     pub(super) fn values<'a>(&self, fleet: &'a Fleet, levels: &[String]) -> Vec<&'a str> {
-        let first = self
-            .0
-            .first()
-            .and_then(|run| fleet.target(TargetIndex(run.start)));
+        let first = self.0.first().and_then(|run| fleet.target(TargetIndex(run.start)));
         first.map_or_else(Vec::new, |target| values(fleet, target, levels))
     }
 }
@@ -62,17 +58,13 @@ pub(super) fn by_labels<'a>(
         let has_same_labels =
             |other: &Target| (other.class, other.labels) == (target.class, target.labels);
         if !previous.replace(target).is_some_and(has_same_labels) {
-            number = *numbers
-                .entry(values(fleet, target, levels))
-                .or_insert_with(|| {
-                    parts.push(Part::default());
-                    parts.len() - 1
-                });
+            number = *numbers.entry(values(fleet, target, levels)).or_insert_with(|| {
+                parts.push(Part::default());
+                parts.len() - 1
+            });
         }
         parts[number].push(index);
     }
     let sorted = numbers.into_values();
-    sorted
-        .map(|number| std::mem::take(&mut parts[number]))
-        .collect()
+    sorted.map(|number| std::mem::take(&mut parts[number])).collect()
 }

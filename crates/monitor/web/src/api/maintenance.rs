@@ -103,10 +103,7 @@ impl MaintenanceReport {
             until: format_rfc3339_seconds(window.until).to_string(),
             reason: window.reason.clone(),
             until_up: window.is_until_up(),
-            covers: targets
-                .is_empty()
-                .then(|| covered_by(window, live, fleet))
-                .flatten(),
+            covers: targets.is_empty().then(|| covered_by(window, live, fleet)).flatten(),
             warning: None,
             notices: Vec::new(),
         }
@@ -133,14 +130,8 @@ fn with_targets<'a>(
 pub(super) fn router() -> Router<Arc<WebState>> {
     Router::new()
         .route("/maintenance", get(list_maintenance).layer(from_fn(search)))
-        .route(
-            "/maintenance",
-            post(begin_maintenance).layer(from_fn(change)),
-        )
-        .route(
-            "/maintenance/{which}",
-            delete(end_maintenance).layer(from_fn(change)),
-        )
+        .route("/maintenance", post(begin_maintenance).layer(from_fn(change)))
+        .route("/maintenance/{which}", delete(end_maintenance).layer(from_fn(change)))
 }
 
 /// Lists who is in maintenance.
@@ -174,10 +165,7 @@ async fn begin_maintenance(
     // A browser sends this type to another site only if that allows it, so no page of others can silence alerts.
     if !is_json(&headers) {
         let detail = "expected Content-Type: application/json";
-        return Err(Problem(
-            StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            detail.to_owned(),
-        ));
+        return Err(Problem(StatusCode::UNSUPPORTED_MEDIA_TYPE, detail.to_owned()));
     }
     let request: MaintenanceRequest = serde_json::from_slice(&body).map_err(|error| {
         Problem::bad_request(format!(
@@ -198,10 +186,7 @@ async fn begin_maintenance(
     } else {
         (vec![request.window(&fleet, now)?], None)
     };
-    let first: Vec<_> = windows
-        .iter()
-        .filter_map(|one| one.occurrence(now))
-        .collect();
+    let first: Vec<_> = windows.iter().filter_map(|one| one.occurrence(now)).collect();
     let mut search = TargetSearch::new(&fleet);
     let (first, targets) = with_targets(&first, &mut search)
         .pop()
@@ -212,10 +197,7 @@ async fn begin_maintenance(
     // A group without hosts, and hosts that were removed, can still have a page.
     let incidents = live.incidents.current();
     let ends_page = request.incident.is_some()
-        || incidents
-            .open
-            .iter()
-            .any(|open| first.covers(0, &open.headline.labels))
+        || incidents.open.iter().any(|open| first.covers(0, &open.headline.labels))
         || fleet
             .empty_groups()
             .into_iter()
@@ -254,9 +236,7 @@ fn covered_by_features(
         return Ok(None);
     };
     let extensions = live.extensions.all();
-    let names = extensions
-        .iter()
-        .find_map(|extension| extension.select(&plan.selector, fleet));
+    let names = extensions.iter().find_map(|extension| extension.select(&plan.selector, fleet));
     let Some(names) = names.filter(|_| TargetSearch::new(fleet).find(&plan.selector).is_empty())
     else {
         return Ok(None);
@@ -289,9 +269,7 @@ fn first_names(names: &[String]) -> String {
 /// Refuses a selector with a label that no target has: negated, it would silence all hosts. Returns a lesser doubt as a notice.
 fn check_selector(hosts: &str, fleet: &Fleet) -> Result<Option<String>, Problem> {
     let plan = Hosts::parse(hosts, fleet).and_then(|hosts| hosts.plan(None));
-    let doubt = plan
-        .ok()
-        .and_then(|plan| SelectorDoubt::find(&plan.selector, fleet));
+    let doubt = plan.ok().and_then(|plan| SelectorDoubt::find(&plan.selector, fleet));
     match doubt {
         Some(doubt @ SelectorDoubt::UnknownLabel { .. }) => {
             Err(Problem::bad_request(doubt.to_string()))
@@ -305,9 +283,7 @@ async fn save_warning(maintenance: &Maintenance) -> Option<String> {
     let error = timeout(DISK_TIMEOUT, maintenance.save_error()).await;
     let error =
         error.unwrap_or_else(|_| Some("the disk of --storage.path does not answer".to_owned()))?;
-    Some(format!(
-        "the change holds now, but a restart undoes it until it can be saved: {error}"
-    ))
+    Some(format!("the change holds now, but a restart undoes it until it can be saved: {error}"))
 }
 
 /// Ends the maintenance with this id, or of these hosts
@@ -326,14 +302,10 @@ async fn end_maintenance(
     if windows.is_empty() {
         let maintained = live.maintenance.targets(&fleet);
         let all = live.maintenance.upcoming(SystemTime::now());
-        let planned = meant(&which, &all, &fleet, &mut search)
-            .first()
-            .map(|window| window.series());
+        let planned =
+            meant(&which, &all, &fleet, &mut search).first().map(|window| window.series());
         let detail = match (
-            fleet
-                .named(&which)
-                .iter()
-                .find_map(|target| maintained.get(target)),
+            fleet.named(&which).iter().find_map(|target| maintained.get(target)),
             planned,
         ) {
             (Some(window), _) => format!(
@@ -354,20 +326,15 @@ async fn end_maintenance(
         .iter()
         .find(|window| query.planned && live.maintenance.is_configured(window.series()))
     {
-        let detail = format!(
-            "{} is in the configuration; remove it there and reload",
-            window.series()
-        );
+        let detail =
+            format!("{} is in the configuration; remove it there and reload", window.series());
         return Err(Problem(StatusCode::CONFLICT, detail));
     }
     let (added, now) = (live.maintenance.windows(), SystemTime::now());
     for &window in &windows {
-        let series = added
-            .iter()
-            .find(|series| query.planned && series.id == window.series());
+        let series = added.iter().find(|series| query.planned && series.id == window.series());
         // Older monitors understand only the first entry.
-        live.maintenance
-            .add(series.map_or(window, |series| series).ended_at(now));
+        live.maintenance.add(series.map_or(window, |series| series).ended_at(now));
         if let Some(end) = window.end_of_overlapping(now).filter(|_| series.is_none()) {
             live.maintenance.add(end);
         }
@@ -404,20 +371,13 @@ fn what_remains(
     fleet: &Arc<Fleet>,
 ) -> Vec<String> {
     let maintained = maintenance.targets(fleet);
-    let mut others = targets
-        .iter()
-        .filter_map(|target| maintained.get(&TargetIndex(target)));
+    let mut others = targets.iter().filter_map(|target| maintained.get(&TargetIndex(target)));
     let covered = others.next().map(|other| {
         let (count, all, id) = (1 + others.count(), targets.len(), other.series());
         format!("still in other maintenance, such as {id}: {count} of {all} hosts")
     });
-    let upcoming = ended
-        .repeat()
-        .map(|_| maintenance.upcoming(SystemTime::now()));
-    let next = upcoming
-        .into_iter()
-        .flatten()
-        .find(|next| next.series() == ended.series());
+    let upcoming = ended.repeat().map(|_| maintenance.upcoming(SystemTime::now()));
+    let next = upcoming.into_iter().flatten().find(|next| next.series() == ended.series());
     let next = next.map(|next| {
         let since = format_rfc3339_seconds(next.since);
         format!("{} begins again at {since}", next.series())

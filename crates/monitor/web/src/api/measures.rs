@@ -29,9 +29,7 @@ pub(super) fn rtt(reading: &TargetReading<'_>) -> Option<f64> {
 /// Returns the fraction of the last pings that were lost.
 pub(super) fn loss(reading: &TargetReading<'_>) -> Option<f64> {
     let history = reading.loss();
-    history
-        .ratio()
-        .filter(|_| reading.answers() || history.is_lossy())
+    history.ratio().filter(|_| reading.answers() || history.is_lossy())
 }
 
 /// Returns the jitter, s.

@@ -62,10 +62,7 @@ impl PagingReport {
             deliveries.extend(extensions.iter().flat_map(|one| one.deliveries(incident)));
             deliveries.sort();
         }
-        Some(Self {
-            deliveries,
-            ..paging.into()
-        })
+        Some(Self { deliveries, ..paging.into() })
     }
 
     /// Describes a host that is down, but that the tracker does not know yet.
@@ -90,22 +87,17 @@ impl PagingReport {
     /// `show` formats its time.
     pub fn sentence(&self, show: impl Fn(&str) -> String) -> String {
         let reason = &self.reason;
-        let incident = self
-            .incident
-            .as_ref()
-            .map(|id| format!(", incident {id}"))
-            .unwrap_or_default();
+        let incident =
+            self.incident.as_ref().map(|id| format!(", incident {id}")).unwrap_or_default();
         let [message, present, future] = match self.severity {
             // Without a rule, the monitor does not know whether anything alerts.
             Some(Severity::Critical) if self.deliveries.is_empty() => {
                 ["Page", "Open as critical", "Will page"]
             }
             Some(Severity::Critical) => ["Page", "Alerting", "Will page"],
-            Some(Severity::Info) => [
-                "Message",
-                "Listed for information",
-                "Will be listed for information",
-            ],
+            Some(Severity::Info) => {
+                ["Message", "Listed for information", "Will be listed for information"]
+            }
             _ => ["Warning", "Open as a warning", "Will warn"],
         };
         match (&*self.state, &self.opened, &self.due) {
@@ -123,17 +115,9 @@ impl PagingReport {
     /// Returns a sentence for each state of delivery, such as `Page failed (chat, pager). `
     fn describe_deliveries(&self, message: &str) -> String {
         let mut text = String::new();
-        for alike in self
-            .deliveries
-            .chunk_by(|one, next| one.state == next.state)
-        {
+        for alike in self.deliveries.chunk_by(|one, next| one.state == next.state) {
             let rules: Vec<_> = alike.iter().map(|one| &*one.rule).collect();
-            let _ = write!(
-                text,
-                "{message} {} ({}). ",
-                alike[0].state.name(),
-                rules.join(", ")
-            );
+            let _ = write!(text, "{message} {} ({}). ", alike[0].state.name(), rules.join(", "));
         }
         text
     }

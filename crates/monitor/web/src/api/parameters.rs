@@ -41,8 +41,7 @@ impl TryFrom<String> for PageSize {
     fn try_from(text: String) -> Result<Self, Self::Error> {
         let size = text.parse().ok();
         let size = size.filter(|size| (1..=Self::MAX).contains(size));
-        size.map(Self)
-            .ok_or_else(|| format!("expected 1 to {}", Self::MAX))
+        size.map(Self).ok_or_else(|| format!("expected 1 to {}", Self::MAX))
     }
 }
 
@@ -57,9 +56,7 @@ impl TryFrom<String> for Position {
     fn try_from(text: String) -> Result<Self, Self::Error> {
         let position = text.parse::<i32>().ok();
         let position = position.and_then(|position| position.try_into().ok());
-        position
-            .map(Self)
-            .ok_or_else(|| format!("expected 0 to {}", i32::MAX))
+        position.map(Self).ok_or_else(|| format!("expected 0 to {}", i32::MAX))
     }
 }
 
@@ -81,11 +78,7 @@ impl StateList {
     }
 
     fn words() -> Vec<&'static str> {
-        State::ALL
-            .map(State::name)
-            .into_iter()
-            .chain([Self::LOSSY])
-            .collect()
+        State::ALL.map(State::name).into_iter().chain([Self::LOSSY]).collect()
     }
 }
 
@@ -103,10 +96,8 @@ impl TryFrom<String> for StateList {
                 format!("unknown state {word:?}; {advice}")
             })
         };
-        let (lossy, words): (Vec<_>, Vec<_>) = text
-            .split(',')
-            .map(str::trim)
-            .partition(|&word| word == Self::LOSSY);
+        let (lossy, words): (Vec<_>, Vec<_>) =
+            text.split(',').map(str::trim).partition(|&word| word == Self::LOSSY);
         Ok(Self {
             states: words.into_iter().map(state).collect::<Result<_, _>>()?,
             has_lossy: !lossy.is_empty(),

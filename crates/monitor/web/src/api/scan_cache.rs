@@ -45,11 +45,7 @@ impl<K: PartialEq, V> ScanCache<K, V> {
             return Ok(entry.value.clone());
         }
         let value = Arc::new(scan()?);
-        entries.push(Entry {
-            key,
-            value: value.clone(),
-            created: now,
-        });
+        entries.push(Entry { key, value: value.clone(), created: now });
         Ok(value)
     }
 }

@@ -69,23 +69,16 @@ impl TargetMatcher<'_> {
         let is_state = |states: &StateList| {
             states.contains(overview.verdict(index).state())
                 || states.has_lossy
-                    && overview
-                        .reading(index)
-                        .is_some_and(|reading| reading.is_lossy())
+                    && overview.reading(index).is_some_and(|reading| reading.is_lossy())
         };
         let is_maintained = |wanted| overview.maintenance.contains_key(&index) == wanted;
         let has_labels = |labels: &LabelMatchers| labels.matches_target(fleet, target);
         self.group.is_none_or(is_group)
             && self.states.is_none_or(is_state)
             && self.maintenance.is_none_or(is_maintained)
-            && self
-                .behind
-                .is_none_or(|wanted| overview.is_behind_dead_parent(index) == wanted)
+            && self.behind.is_none_or(|wanted| overview.is_behind_dead_parent(index) == wanted)
             && self.labels.is_none_or(has_labels)
-            && self
-                .text
-                .as_ref()
-                .is_none_or(|text| text.is_in_target(target))
+            && self.text.as_ref().is_none_or(|text| text.is_in_target(target))
     }
 }
 
@@ -115,9 +108,7 @@ pub struct TextMatcher {
 impl TextMatcher {
     /// Creates it for this part.
     pub fn new(text: &str) -> Result<Self, Problem> {
-        let pattern = RegexBuilder::new(&regex::escape(text))
-            .case_insensitive(true)
-            .build();
+        let pattern = RegexBuilder::new(&regex::escape(text)).case_insensitive(true).build();
         let is_address = |byte: u8| byte.is_ascii_hexdigit() || b".:[]".contains(&byte);
         let parts: Vec<_> = text.split('.').collect();
         let between_dots = parts.get(1..parts.len() - 1).unwrap_or_default();
@@ -186,19 +177,12 @@ impl Order {
         let severity = |index| Reverse(overview.verdict(index).state().severity());
         let highest = |measure: fn(&TargetReading<'_>) -> Option<f64>| {
             move |index| {
-                let value = overview
-                    .reading(index)
-                    .and_then(|reading| measure(&reading));
+                let value = overview.reading(index).and_then(|reading| measure(&reading));
                 // The bits of non-negative floats sort like their values.
                 (Reverse(value.map_or(0, |value| value.to_bits() + 1)), index)
             }
         };
-        let name = |index| {
-            overview
-                .fleet
-                .target(index)
-                .map(|target| target.label().to_string())
-        };
+        let name = |index| overview.fleet.target(index).map(|target| target.label().to_string());
         match self {
             Self::Newest => first(targets.map(|index| (since(index), index)), part),
             Self::Worst => {
@@ -242,15 +226,8 @@ mod tests {
 
     #[test]
     fn every_part_of_an_address_is_found() {
-        for address in [
-            "10.15.255.7:4862",
-            "[2001:db8::1]:4862",
-            "[::ffff:192.0.2.1]:4862",
-        ] {
-            let target = Target {
-                address: address.parse().ok(),
-                ..Target::default()
-            };
+        for address in ["10.15.255.7:4862", "[2001:db8::1]:4862", "[::ffff:192.0.2.1]:4862"] {
+            let target = Target { address: address.parse().ok(), ..Target::default() };
             let has =
                 |text: &str| TextMatcher::new(text).is_ok_and(|text| text.is_in_target(&target));
             for start in 0..address.len() {

@@ -79,10 +79,7 @@ fn check_name(fleet: &Fleet, name: &str) -> Result<(), Problem> {
     if fleet.services().any(|(_, service)| *service.name == *name) {
         return Ok(());
     }
-    Err(Problem(
-        StatusCode::NOT_FOUND,
-        format!("there is no service {name:?}"),
-    ))
+    Err(Problem(StatusCode::NOT_FOUND, format!("there is no service {name:?}")))
 }
 
 /// Lists services with their verdicts.
@@ -102,10 +99,7 @@ async fn list_services(
         let has_text = |text: &TextMatcher| text.is_in(&service.name) || text.is_in_target(target);
         name.is_none_or(|name| *service.name == *name)
             && group.is_none_or(|group| group == fleet.class_of(target).group)
-            && filter
-                .state
-                .as_ref()
-                .is_none_or(|states| states.contains(state))
+            && filter.state.as_ref().is_none_or(|states| states.contains(state))
             && text.as_ref().is_none_or(has_text)
     };
     let found = fleet.services().filter_map(|(number, service)| {
@@ -125,11 +119,7 @@ async fn list_services(
         let mut actions = effects_on(&overview, fleet.find(&id)?);
         actions
             .retain(|effect| (effect.service.as_ref()).is_none_or(|name| *name == report.service));
-        Some(HostedService {
-            id,
-            report,
-            actions,
-        })
+        Some(HostedService { id, report, actions })
     });
     Ok(answer(&ServicePage {
         services: services.collect(),

@@ -131,9 +131,7 @@ pub const fn novelty(character: u8) -> Novelty {
 pub(super) fn characters(overview: &Overview<'_>, alphabet: Alphabet) -> String {
     let paging = overview.own.live.incidents.paging.load();
     let waiting = paging.waiting().take_while(|_| alphabet.paging);
-    let waiting: HashSet<_> = waiting
-        .filter_map(|key| overview.fleet.find_key(key))
-        .collect();
+    let waiting: HashSet<_> = waiting.filter_map(|key| overview.fleet.find_key(key)).collect();
     let mut all = vec![USUAL + State::Up as u8; overview.fleet.targets.len()];
     let unusual = overview.other_than_up().into_iter();
     for index in unusual.chain(overview.maintenance.keys().copied()) {
@@ -177,13 +175,9 @@ async fn get_states(
     Query(alphabet): Query<Alphabet>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let kind = StatesKind {
-        levels: None,
-        alphabet,
-    };
-    let states = shared.states.get(kind, || {
-        read(&shared.web.exporter.live, &shared.states, alphabet)
-    })?;
+    let kind = StatesKind { levels: None, alphabet };
+    let states =
+        shared.states.get(kind, || read(&shared.web.exporter.live, &shared.states, alphabet))?;
     Ok(states.answer(&headers))
 }
 
@@ -194,10 +188,7 @@ impl LastStates {
         kind: StatesKind,
         read: impl FnOnce() -> T,
     ) -> Result<Arc<Representation>, Problem> {
-        let answers = kind
-            .alphabet
-            .heat
-            .map_or(&self.answers, |_| &self.heat_answers);
+        let answers = kind.alphabet.heat.map_or(&self.answers, |_| &self.heat_answers);
         let mut last = answers.lock().unwrap_or_else(PoisonError::into_inner);
         last.retain(|_, (at, _)| at.elapsed() < SHARED_FOR);
         if let Some((_, states)) = last.get(&kind) {
@@ -212,13 +203,9 @@ impl LastStates {
 fn read(live: &Live, last: &LastStates, alphabet: Alphabet) -> FleetStates {
     let overview = live.overview();
     let fleet = &overview.fleet;
-    let (parts, all) = (
-        last.groups.get(fleet, || layout::by_group(fleet)),
-        characters(&overview, alphabet),
-    );
-    let heat = alphabet
-        .heat
-        .map(|heat| heat.characters(&overview, &last.heat));
+    let (parts, all) =
+        (last.groups.get(fleet, || layout::by_group(fleet)), characters(&overview, alphabet));
+    let heat = alphabet.heat.map(|heat| heat.characters(&overview, &last.heat));
     let known_dead = overview.count_by_group(overview.known_dead().map(|(index, _)| index));
     let groups = fleet.groups.iter().zip(parts.iter()).zip(known_dead);
     let groups = groups.filter(|((group, _), _)| !group.gone);

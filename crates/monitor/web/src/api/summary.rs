@@ -160,10 +160,7 @@ impl SummaryFilter {
                 .as_deref()
                 .is_none_or(|group| incident.groups.contains(group) && !has_left(group));
         };
-        let mut members = incident
-            .members
-            .iter()
-            .filter_map(|id| overview.fleet.find(id));
+        let mut members = incident.members.iter().filter_map(|id| overview.fleet.find(id));
         members.any(|member| wanted.binary_search(&member).is_ok())
     }
 
@@ -263,12 +260,8 @@ async fn get_summary(
         is_wanted.then(|| format!("targets of group {group}: {error}"))
     });
     let unwatched = overview.fleet.unwatched_services().iter();
-    let unwatched = unwatched.filter(|service| {
-        filter
-            .group
-            .as_ref()
-            .is_none_or(|name| **name == *service.group)
-    });
+    let unwatched = unwatched
+        .filter(|service| filter.group.as_ref().is_none_or(|name| **name == *service.group));
     let incidents = exporter.live.incidents.current();
     let incidents = incidents
         .open
@@ -306,6 +299,5 @@ async fn get_summary(
 fn by_state(counts: &[u64; State::ALL.len()]) -> BTreeMap<String, u64> {
     let counts = State::ALL.into_iter().zip(counts);
     let some = counts.filter(|(_, count)| **count > 0);
-    some.map(|(state, &count)| (state.name().to_owned(), count))
-        .collect()
+    some.map(|(state, &count)| (state.name().to_owned(), count)).collect()
 }

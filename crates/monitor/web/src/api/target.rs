@@ -101,10 +101,7 @@ impl TargetDetail {
         let overdue = reading.overdue_replies();
         let host_time = reading.host_time().filter(|_| reading.answers());
         Self {
-            summary: TargetSummary {
-                ping_results,
-                ..TargetSummary::new(overview, reading)
-            },
+            summary: TargetSummary { ping_results, ..TargetSummary::new(overview, reading) },
             interval_seconds: reading.class.interval.as_secs_f64(),
             late_after_seconds: reading.class.late_after.as_secs_f64(),
             recent_rtt_seconds,
@@ -131,10 +128,7 @@ async fn get_target(
     Shared(shared): Shared<Arc<WebState>>,
     Path([group, target]): Path<[String; 2]>,
 ) -> Result<Response, Problem> {
-    let id = TargetId {
-        group: group.into(),
-        target: target.into(),
-    };
+    let id = TargetId { group: group.into(), target: target.into() };
     let live = &shared.web.exporter.live;
     let id = live.whole_fleet().canonical_id(id);
     let detail = TargetDetail::of(&live.overview(), &id);
@@ -143,10 +137,8 @@ async fn get_target(
         Problem(StatusCode::NOT_FOUND, detail)
     })?;
     let events = live.whole_events().recent();
-    let events = events
-        .iter()
-        .rev()
-        .filter(|event| *event.subject.target() == id && !event.is_restated);
+    let events =
+        events.iter().rev().filter(|event| *event.subject.target() == id && !event.is_restated);
     let events = events.map(|event| PastEvent::from(&**event));
     detail.events = events.filter(PastEvent::is_news).take(EVENTS).collect();
     if let Some(cluster) = &shared.web.cluster {

@@ -271,11 +271,7 @@ impl TargetSummary {
         match overview.reading(index) {
             Some(reading) => {
                 let (sparkline, ping_results) = measures::last_pings(&reading, pings);
-                Some(Self {
-                    sparkline,
-                    ping_results,
-                    ..Self::new(overview, &reading)
-                })
+                Some(Self { sparkline, ping_results, ..Self::new(overview, &reading) })
             }
             None => Some(Self::elsewhere(overview, &overview.target(index)?)),
         }
@@ -328,11 +324,8 @@ impl TargetSummary {
         // Afterwards they would look like the present.
         let answers = reading.answers();
         let [cpu_load, memory_used] = reading.health().map(|share| share.filter(|_| answers));
-        let pings = PingReport {
-            sent: reading.pings(),
-            answered: reading.pongs(),
-            late: reading.late(),
-        };
+        let pings =
+            PingReport { sent: reading.pings(), answered: reading.pongs(), late: reading.late() };
         let rtt_quantiles = reading.rtt_histogram().map(|histogram| {
             let quantiles = [0.5, 0.9, 0.99].into_iter();
             let quantiles = quantiles.filter_map(|share| {
@@ -341,10 +334,7 @@ impl TargetSummary {
             quantiles.collect()
         });
         let worst_path = reading.worst_path().and_then(|worst| {
-            Some(PathReport {
-                source_port: reading.source_port(worst.path)?,
-                loss: worst.loss,
-            })
+            Some(PathReport { source_port: reading.source_port(worst.path)?, loss: worst.loss })
         });
         Self {
             id: fleet.id_of(reading.target),
@@ -381,9 +371,7 @@ impl TargetSummary {
             worst_path,
             cpu_load,
             memory_used,
-            services: services
-                .map(|service| ServiceReport::new(snapshot, &service))
-                .collect(),
+            services: services.map(|service| ServiceReport::new(snapshot, &service)).collect(),
         }
     }
 }
@@ -411,10 +399,7 @@ fn find(overview: &Overview<'_>, filter: &TargetFilter) -> Result<TargetPage, Pr
     let group = filter.group.as_deref();
     let group = group.map(|name| find_group(&overview.fleet, name));
     let text = filter.text.as_deref().map(TextMatcher::new);
-    let labels = filter
-        .label
-        .as_ref()
-        .map(|label| label.read(&overview.fleet));
+    let labels = filter.label.as_ref().map(|label| label.read(&overview.fleet));
     let labels = labels.transpose()?;
     let matcher = TargetMatcher {
         group: group.transpose()?,

@@ -79,18 +79,11 @@ async fn get_zones(
 ) -> Result<Response, Problem> {
     let live = &shared.web.exporter.live;
     let mut levels = live.incidents.settings.load().topology.clone();
-    if let Some(last) = levels
-        .iter()
-        .position(|level| Some(level) == query.by.as_ref())
-    {
+    if let Some(last) = levels.iter().position(|level| Some(level) == query.by.as_ref()) {
         levels.truncate(last + 1);
     }
     let overview = live.overview();
-    let alphabet = Alphabet {
-        behind: query.behind,
-        paging: query.paging,
-        heat: query.heat,
-    };
+    let alphabet = Alphabet { behind: query.behind, paging: query.paging, heat: query.heat };
     let labels = query.label.map(|label| label.read(&overview.fleet));
     let labels = labels.transpose()?;
     let group = query.group.map(|name| find_group(&overview.fleet, &name));
@@ -99,16 +92,11 @@ async fn get_zones(
         labels: labels.as_ref(),
         ..TargetMatcher::default()
     };
-    let heat = || {
-        alphabet
-            .heat
-            .map(|heat| heat.characters(&overview, &shared.states.heat))
-    };
+    let heat = || alphabet.heat.map(|heat| heat.characters(&overview, &shared.states.heat));
     if matcher.group.is_some() || matcher.labels.is_some() {
         let fleet = &overview.fleet;
-        let mut wanted = fleet
-            .iter()
-            .filter(|&(index, target)| matcher.matches(&overview, index, target));
+        let mut wanted =
+            fleet.iter().filter(|&(index, target)| matcher.matches(&overview, index, target));
         let zones = layout::by_labels(fleet, &mut wanted, &levels);
         matcher.check()?;
         return Ok(answer(&read(
@@ -119,10 +107,7 @@ async fn get_zones(
             alphabet,
         )));
     }
-    let kind = StatesKind {
-        levels: Some(levels.len()),
-        alphabet,
-    };
+    let kind = StatesKind { levels: Some(levels.len()), alphabet };
     let states = shared.states.get(kind, || {
         let fleet = &overview.fleet;
         // Outside the lock of the layouts, which other answers need.
@@ -131,13 +116,7 @@ async fn get_zones(
         let mut layouts = layouts.lock().unwrap_or_else(PoisonError::into_inner);
         let arrange = || layout::by_labels(fleet, &mut fleet.iter(), &levels);
         let zones = layouts.entry(levels.clone()).or_insert_with(arrange);
-        read(
-            &overview,
-            heat.as_deref().map(String::as_str),
-            zones,
-            levels,
-            alphabet,
-        )
+        read(&overview, heat.as_deref().map(String::as_str), zones, levels, alphabet)
     })?;
     Ok(states.answer(&headers))
 }
@@ -155,9 +134,5 @@ fn read<'a>(
         states: part.pick(&all),
         heat: heat.map(|all| part.pick(all)),
     });
-    ZoneStates {
-        zones: zones.collect(),
-        heat_bounds: alphabet.heat.map(Heat::bounds),
-        levels,
-    }
+    ZoneStates { zones: zones.collect(), heat_bounds: alphabet.heat.map(Heat::bounds), levels }
 }

@@ -9,12 +9,7 @@ use super::*;
 #[test]
 fn badges_show_states_also_of_odd_names() {
     let live = Live::new(Arc::new(Table::in_memory(3).unwrap()), 3, 1);
-    let named = |name: &str| {
-        Some(Target {
-            name: Name::Given(name.into()),
-            ..Target::default()
-        })
-    };
+    let named = |name: &str| Some(Target { name: Name::Given(name.into()), ..Target::default() });
     live.fleet.store(Arc::new(Fleet::of_group(
         "a/b <c>.svg",
         vec![named("x&y é"), named("z"), named("repaired")],

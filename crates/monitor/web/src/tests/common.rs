@@ -23,11 +23,7 @@ fn racks() -> Exporter {
         let dead = Verdict::new(State::Dead, &Cause::Missed(3), Moment(0));
         live.published.verdicts.set(TargetIndex(number), dead);
     }
-    Exporter {
-        live: Arc::new(live),
-        metrics: Arc::default(),
-        sources: Vec::new(),
-    }
+    Exporter { live: Arc::new(live), metrics: Arc::default(), sources: Vec::new() }
 }
 
 #[test]
@@ -41,9 +37,7 @@ fn common_label_of_dead_hosts_is_found() {
     let page = server.get("/api/v1/targets?label=rack=r2&text=0.2.1");
     let page: serde_json::Value = serde_json::from_str(page.text()).unwrap();
     let names = page["targets"].as_array().unwrap().iter();
-    let names: Vec<_> = names
-        .map(|found| found["target"].as_str().unwrap())
-        .collect();
+    let names: Vec<_> = names.map(|found| found["target"].as_str().unwrap()).collect();
     assert_eq!(names, ["192.0.2.10", "192.0.2.14", "192.0.2.18"]);
     assert_eq!(server.get("/api/v1/targets?label=r2").status, 400);
     let window = maintenance_of("192.0.2.10");
@@ -62,11 +56,7 @@ fn common_label_is_found_also_if_most_hosts_are_dead() {
     let sample = racks();
     for number in (0..40).filter(|number| number % 4 < 2) {
         let dead = Verdict::new(State::Dead, &Cause::Missed(3), Moment(0));
-        sample
-            .live
-            .published
-            .verdicts
-            .set(TargetIndex(number), dead);
+        sample.live.published.verdicts.set(TargetIndex(number), dead);
     }
     let mut server = Server::start(sample);
     let common = server.get("/api/v1/common?state=dead").text().to_owned();
@@ -82,10 +72,7 @@ fn network_is_common_only_to_many_of_its_hosts() {
         let target = |number: u32| {
             let network = if number < 20 { 18 } else { 19 };
             let address = Ipv4Addr::new(198, network, (number / 200) as u8, (number % 200) as u8);
-            Some(Target {
-                address: Some((address, 4862).into()),
-                ..Target::default()
-            })
+            Some(Target { address: Some((address, 4862).into()), ..Target::default() })
         };
         let live = Live::new(Arc::new(Table::in_memory(2_000).unwrap()), 2_000, 1);
         let fleet = Fleet::of_group("web", (0..2_000).map(target).collect());

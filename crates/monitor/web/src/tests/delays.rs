@@ -37,27 +37,16 @@ fn pinged(hosts: &[Vec<u32>]) -> Server {
 
 /// Host 0 has never answered, 1 is slow, 2 jitters, 3 loses pings, and 4 was the slowest but died.
 fn mixed() -> Server {
-    let server = pinged(&[
-        vec![],
-        vec![90, 90],
-        vec![10, 30, 10],
-        vec![1, 0, 0, 2],
-        vec![1, 900],
-    ]);
+    let server = pinged(&[vec![], vec![90, 90], vec![10, 30, 10], vec![1, 0, 0, 2], vec![1, 900]]);
     let (states, dead) = (&server.exporter.live.observed.target_states, TargetIndex(4));
-    let opinion = Opinion {
-        state: State::Dead,
-        beats: None,
-    };
+    let opinion = Opinion { state: State::Dead, beats: None };
     states.set(dead, states.get(dead), opinion);
     server
 }
 
 fn names(targets: &Value) -> String {
     let targets = targets.as_array().unwrap().iter();
-    let names: Vec<_> = targets
-        .map(|target| target["target"].as_str().unwrap())
-        .collect();
+    let names: Vec<_> = targets.map(|target| target["target"].as_str().unwrap()).collect();
     names.join(" ")
 }
 
@@ -79,33 +68,18 @@ fn worst_hosts_come_first_and_silent_ones_last() {
 #[test]
 fn jitter_and_sparkline_come_from_the_recent_pings() {
     let server = mixed();
-    let millis = |seconds: &Value| {
-        seconds
-            .as_f64()
-            .map(|seconds| (seconds * 1e3).round() as u32)
-    };
+    let millis = |seconds: &Value| seconds.as_f64().map(|seconds| (seconds * 1e3).round() as u32);
     let hosts = &json(&server, "targets?sparkline=2")["targets"];
     let jitters = [0, 1, 2, 3, 4].map(|host| millis(&hosts[host]["jitter_seconds"]));
     assert_eq!(jitters, [None, Some(0), Some(20), Some(1), None]);
     let sparkline = hosts[3]["sparkline"].as_array().unwrap().iter();
     assert_eq!(sparkline.map(millis).collect::<Vec<_>>(), [None, Some(2)]);
-    assert_eq!(
-        json(&server, "targets")["targets"][3].get("sparkline"),
-        None
-    );
+    assert_eq!(json(&server, "targets")["targets"][3].get("sparkline"), None);
     assert_eq!(server.get("/api/v1/targets?sparkline=-1").status, 400);
 
-    server
-        .exporter
-        .live
-        .observed
-        .recent_pings
-        .set_fleet_size(1_000_000);
+    server.exporter.live.observed.recent_pings.set_fleet_size(1_000_000);
     let host = &json(&server, "targets?sparkline=2")["targets"][2];
-    assert_eq!(
-        (millis(&host["jitter_seconds"]), host.get("sparkline")),
-        (None, None)
-    );
+    assert_eq!((millis(&host["jitter_seconds"]), host.get("sparkline")), (None, None));
     assert_eq!(millis(&host["rtt_seconds"]), Some(10));
 }
 
@@ -118,10 +92,7 @@ fn group_has_percentiles_and_its_ten_slowest_hosts() {
         "rtt_median_seconds": 0.1, "rtt_p99_seconds": 0.198,
     }]);
     assert_eq!(report["groups"], expected);
-    assert_eq!(
-        names(&report["slowest"]),
-        "199 198 197 196 195 194 193 192 191 190"
-    );
+    assert_eq!(names(&report["slowest"]), "199 198 197 196 195 194 193 192 191 190");
     assert_eq!(names(&report["lossiest"]), "");
 }
 
@@ -130,10 +101,7 @@ fn figures_cover_the_selected_hosts_that_answer() {
     let server = mixed();
     assert_eq!(names(&json(&server, "delays")["slowest"]), "1 2 3");
     let rack = json(&server, "delays?label=rack=1");
-    assert_eq!(
-        (&rack["targets"], &rack["total"]["loss"]),
-        (&json!(2), &json!(0.25))
-    );
+    assert_eq!((&rack["targets"], &rack["total"]["loss"]), (&json!(2), &json!(0.25)));
     assert_eq!(names(&rack["lossiest"]), "3");
     let nobody = json(&server, "delays?label=rack=9");
     assert_eq!(nobody["total"]["rtt_median_seconds"], Value::Null);
@@ -147,14 +115,8 @@ fn map_has_a_step_for_each_host() {
     let steps = states["groups"][0]["heat"].as_str().unwrap().bytes();
     let bounds =
         steps.map(|step| Some(&states["heat_bounds"][usize::from(step.checked_sub(b'0')?)]));
-    assert_eq!(
-        json!(bounds.collect::<Vec<_>>()),
-        json!([null, 0.1, 0.01, 0.002, null])
-    );
-    assert_eq!(
-        json(&server, "zones?heat=loss&label=rack=1")["zones"][0]["heat"],
-        "05"
-    );
+    assert_eq!(json!(bounds.collect::<Vec<_>>()), json!([null, 0.1, 0.01, 0.002, null]));
+    assert_eq!(json(&server, "zones?heat=loss&label=rack=1")["zones"][0]["heat"], "05");
     assert_eq!(json(&server, "states")["groups"][0].get("heat"), None);
 }
 

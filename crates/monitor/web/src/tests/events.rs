@@ -12,10 +12,7 @@ fn publish(live: &Live, target: &str, from: verdict::State, to: verdict::State) 
         sequence: 0,
         at: Moment(0),
         time: 1_767_225_600_000_000_000,
-        subject: Subject::Target(TargetId {
-            group: "web".into(),
-            target: target.into(),
-        }),
+        subject: Subject::Target(TargetId { group: "web".into(), target: target.into() }),
         labels: Default::default(),
         from: Some(from),
         to: Some(to),
@@ -64,10 +61,7 @@ fn events_are_listed_newest_first_in_pages() {
     assert_eq!((ids(&page), &page["next"]), (vec![first], &Value::Null));
     let event = &page["events"][0];
     assert_eq!(event["time"], "2026-01-01T00:00:00.000Z");
-    assert_eq!(
-        (&event["from"], &event["to"]),
-        (&"up".into(), &"dead".into())
-    );
+    assert_eq!((&event["from"], &event["to"]), (&"up".into(), &"dead".into()));
     assert_eq!(event["cause"], "3 missed in a row");
     assert_eq!(event["explanation"], "no reply to 3 probes in a row");
 

@@ -10,28 +10,21 @@ use super::{targets::json, *};
 fn parent_leads_the_members_and_the_advice_only_while_it_is_down() {
     let server = Server::start(crate::testing::groups());
     let live = &server.exporter.live;
-    let [host, parent] = [("db", "db-1"), ("web", "web-1")].map(|(group, target)| TargetId {
-        group: group.into(),
-        target: target.into(),
-    });
+    let [host, parent] = [("db", "db-1"), ("web", "web-1")]
+        .map(|(group, target)| TargetId { group: group.into(), target: target.into() });
     let mut outage = incident("a");
     outage.members = vec![host, parent.clone()];
     outage.evidence.parent = Some(parent);
     live.incidents.publish(vec![outage.into()], Vec::new());
-    for (state, first, advice) in [
-        (State::Dead, "web-1", "uplink of web-1"),
-        (State::Up, "db-1", "hosts of rack=r7 share"),
-    ] {
-        live.published.verdicts.set(
-            TargetIndex(0),
-            Verdict::new(state, &Cause::Missed(3), Moment(0)),
-        );
+    for (state, first, advice) in
+        [(State::Dead, "web-1", "uplink of web-1"), (State::Up, "db-1", "hosts of rack=r7 share")]
+    {
+        live.published
+            .verdicts
+            .set(TargetIndex(0), Verdict::new(state, &Cause::Missed(3), Moment(0)));
         let detail = json(&server, "incidents/a");
         assert_eq!(detail["members"][0]["target"], first);
-        assert!(
-            detail["first_step"].to_string().contains(advice),
-            "{detail}"
-        );
+        assert!(detail["first_step"].to_string().contains(advice), "{detail}");
     }
 }
 
@@ -41,11 +34,7 @@ fn group_that_lacks_hosts_gets_advice_on_its_inventory() {
     let mut shortage = incident("a");
     shortage.headline.scope = IncidentScope::label("group", "web");
     (shortage.headline.rule, shortage.headline.total) = (Rule::MinUp, 0);
-    server
-        .exporter
-        .live
-        .incidents
-        .publish(vec![shortage.into()], Vec::new());
+    server.exporter.live.incidents.publish(vec![shortage.into()], Vec::new());
     let step = json(&server, "incidents/a")["first_step"].to_string();
     assert!(step.contains("inventory"), "{step}");
 }

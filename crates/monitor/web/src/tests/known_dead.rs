@@ -12,11 +12,7 @@ use super::*;
 /// for another reason, the host `4` that is up, and so many more dead hosts.
 fn site(more: u32) -> Exporter {
     let behind = |parent: &str| Class {
-        parents: [TargetId {
-            group: "web".into(),
-            target: parent.into(),
-        }]
-        .into(),
+        parents: [TargetId { group: "web".into(), target: parent.into() }].into(),
         ..Class::default()
     };
     let count = 5 + more;
@@ -39,11 +35,7 @@ fn site(more: u32) -> Exporter {
         let verdict = Verdict::new(state, &Cause::NoResult, Moment(0));
         live.published.verdicts.set(TargetIndex(number), verdict);
     }
-    Exporter {
-        live: Arc::new(live),
-        metrics: Arc::default(),
-        sources: Vec::new(),
-    }
+    Exporter { live: Arc::new(live), metrics: Arc::default(), sources: Vec::new() }
 }
 
 fn get(server: &Server, path: &str) -> Value {
@@ -60,44 +52,27 @@ fn add(server: &Server, mut request: Value) -> Value {
 }
 
 fn end(server: &Server, window: &Value) -> Value {
-    let line = format!(
-        "DELETE /api/v1/maintenance/{}",
-        window["id"].as_str().unwrap()
-    );
+    let line = format!("DELETE /api/v1/maintenance/{}", window["id"].as_str().unwrap());
     serde_json::from_slice(&server.ask(&line, "").body).unwrap()
 }
 
 #[track_caller]
 fn assert_refused(server: &Server, request: Value, expected: &str) {
     let answer = add(server, request);
-    assert!(
-        answer["detail"]
-            .as_str()
-            .is_some_and(|detail| detail.contains(expected)),
-        "{answer}"
-    );
+    assert!(answer["detail"].as_str().is_some_and(|detail| detail.contains(expected)), "{answer}");
 }
 
 #[test]
 fn hosts_behind_a_dead_parent_are_marked_and_keep_their_state() {
     let mut server = Server::start(site(0));
     assert_eq!(get(&server, "states")["groups"][0]["states"], "46661");
-    assert_eq!(
-        get(&server, "states?behind=true")["groups"][0]["states"],
-        "47761"
-    );
+    assert_eq!(get(&server, "states?behind=true")["groups"][0]["states"], "47761");
     assert_eq!(get(&server, "zones")["zones"][0]["states"], "46661");
-    assert_eq!(
-        get(&server, "zones?behind=true")["zones"][0]["states"],
-        "47761"
-    );
+    assert_eq!(get(&server, "zones?behind=true")["zones"][0]["states"], "47761");
     let group = &get(&server, "summary")["groups"][0];
     assert_eq!([&group["targets"]["unknown"], &group["behind"]], [3, 2]);
     let host = get(&server, "targets/web/2");
-    assert!(
-        host["state"] == "unknown" && host["behind"] == true,
-        "{host}"
-    );
+    assert!(host["state"] == "unknown" && host["behind"] == true, "{host}");
     let others = get(&server, "targets?state=unknown&behind=false");
     assert_eq!(others["targets"][0]["target"], "3");
     server.stop();
@@ -106,17 +81,10 @@ fn hosts_behind_a_dead_parent_are_marked_and_keep_their_state() {
 #[test]
 fn until_up_takes_the_hosts_that_are_down_and_is_one_entry_however_many_they_are() {
     let mut server = Server::start(site(4_000));
-    assert_refused(
-        &server,
-        json!({"hosts": "4", "until_up": true}),
-        "use --for",
-    );
+    assert_refused(&server, json!({"hosts": "4", "until_up": true}), "use --for");
     let added = add(&server, json!({"hosts": "web", "until_up": true}));
     assert_eq!(added["targets"], 4_004, "{added}");
-    assert_eq!(
-        added["notices"][0],
-        "left out, because not down: 1 of 4005 hosts"
-    );
+    assert_eq!(added["notices"][0], "left out, because not down: 1 of 4005 hosts");
     let listed = get(&server, "maintenance");
     assert!(listed[0]["targets"] == 4_004 && listed[0]["until_up"] == true && listed[1].is_null());
     assert_eq!(get(&server, "summary")["groups"][0]["known_dead"], 4_004);
@@ -131,16 +99,8 @@ fn incident_must_be_open_and_have_hosts() {
     let mut server = Server::start(site(0));
     let incidents = &server.exporter.live.incidents;
     incidents.publish(vec![incident("a").into()], Vec::new());
-    assert_refused(
-        &server,
-        json!({"incident": "a", "until_up": true}),
-        "has no hosts",
-    );
-    assert_refused(
-        &server,
-        json!({"incident": "b", "for": "1h"}),
-        "no open incident",
-    );
+    assert_refused(&server, json!({"incident": "a", "until_up": true}), "has no hosts");
+    assert_refused(&server, json!({"incident": "b", "for": "1h"}), "no open incident");
     server.stop();
 }
 
@@ -158,10 +118,7 @@ fn silencing_an_incident_of_live_hosts_is_refused_or_says_what_will_not_page() {
     );
     let added = add(&server, json!({"incident": "a", "for": "1h"}));
     let notice = added["notices"][0].as_str().unwrap();
-    assert!(
-        notice.starts_with("1 of 1 hosts are alive, and will not page"),
-        "{notice}"
-    );
+    assert!(notice.starts_with("1 of 1 hosts are alive, and will not page"), "{notice}");
     server.stop();
 }
 
@@ -177,10 +134,7 @@ fn mistyped_label_silences_no_host_and_a_mistyped_value_is_named() {
     }
     assert_eq!(get(&server, "maintenance?planned=true"), json!([]));
     let added = add(&server, json!({"hosts": "target!=44", "for": "1h"}));
-    assert_eq!(
-        added["notices"][0],
-        "target!=44 excludes no target; check its value"
-    );
+    assert_eq!(added["notices"][0], "target!=44 excludes no target; check its value");
     server.stop();
 }
 
@@ -189,19 +143,12 @@ fn maintenance_with_a_past_start_says_that_it_counts_from_now() {
     let mut server = Server::start(site(0));
     let past =
         humantime::format_rfc3339_seconds(SystemTime::now() - Duration::from_mins(30)).to_string();
-    for (hosts, start, is_past) in [
-        ("4", &*past, true),
-        ("target!=4", &past, true),
-        ("4", "1m", false),
-    ] {
-        let added = add(
-            &server,
-            json!({"hosts": hosts, "for": "1h", "start": start}),
-        );
+    for (hosts, start, is_past) in
+        [("4", &*past, true), ("target!=4", &past, true), ("4", "1m", false)]
+    {
+        let added = add(&server, json!({"hosts": hosts, "for": "1h", "start": start}));
         assert_eq!(
-            added["notices"]
-                .to_string()
-                .contains("counts only from now"),
+            added["notices"].to_string().contains("counts only from now"),
             is_past,
             "{added}"
         );
@@ -219,20 +166,11 @@ fn end_closes_overlapping_occurrences_and_says_what_remains() {
     let other = add(&server, json!({"hosts": "4", "for": "1h"}));
     let notices = &end(&server, &daily)[0]["notices"];
     let id = other["id"].as_str().unwrap();
-    assert_eq!(
-        notices[0],
-        format!("still in other maintenance, such as {id}: 1 of 5 hosts")
-    );
-    assert!(
-        notices[1].as_str().unwrap().contains("begins again at"),
-        "{notices}"
-    );
+    assert_eq!(notices[0], format!("still in other maintenance, such as {id}: 1 of 5 hosts"));
+    assert!(notices[1].as_str().unwrap().contains("begins again at"), "{notices}");
     // Midnight may pass during the test, and begin a new one.
     let current = server.exporter.live.maintenance.current();
     let recent = SystemTime::now() - Duration::from_mins(10);
-    assert!(
-        current.iter().all(|window| window.since > recent),
-        "{current:?}"
-    );
+    assert!(current.iter().all(|window| window.since > recent), "{current:?}");
     server.stop();
 }

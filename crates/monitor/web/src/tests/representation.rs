@@ -25,18 +25,12 @@ fn clients_that_ask_again_get_nothing_until_it_changes() {
 #[test]
 fn large_answers_are_compressed_for_clients_that_accept_it() {
     let mut server = Server::start(large());
-    for path in [
-        "/api/v1/targets?limit=1000",
-        "/api/v1/states",
-        "/page/main.js",
-    ] {
+    for path in ["/api/v1/targets?limit=1000", "/api/v1/states", "/page/main.js"] {
         let request = format!("GET {path}");
         let gzipped = server.ask(&request, "Accept-Encoding: gzip\r\n");
         assert!(gzipped.headers.contains("\r\ncontent-encoding: gzip\r\n"));
         let mut text = String::new();
-        GzDecoder::new(&*gzipped.body)
-            .read_to_string(&mut text)
-            .unwrap();
+        GzDecoder::new(&*gzipped.body).read_to_string(&mut text).unwrap();
         let plain = server.get(path);
         assert!(!plain.headers.contains("\r\ncontent-encoding: "));
         assert!(gzipped.body.len() < plain.body.len());

@@ -22,10 +22,7 @@ fn each_series_is_in_exactly_one_part() {
 fn scrapes_of_details_do_not_use_up_the_end_of_an_incident() {
     let (sample, mut ended) = (sample(), incident("ended"));
     ended.headline.ended = Some(heartprobe_os::clock::unix_millis() - 3_600_000);
-    sample
-        .live
-        .incidents
-        .publish(Vec::new(), vec![ended.into()]);
+    sample.live.incidents.publish(Vec::new(), vec![ended.into()]);
     for (part, is_kept) in [(ScrapePart::Details, true), (ScrapePart::Alerts, false)] {
         for _ in 0..30 {
             text_of(&sample, part);
@@ -77,11 +74,8 @@ fn scrape_of_alerts_does_not_wait_for_large_scrapes() {
         fn forget_group(&self, _: u32) {}
     }
     let (arrived, arrivals) = std::sync::mpsc::channel();
-    let gate = Arc::new(Gate {
-        closed: RwLock::default(),
-        arrivals: AtomicU64::default(),
-        arrived,
-    });
+    let gate =
+        Arc::new(Gate { closed: RwLock::default(), arrivals: AtomicU64::default(), arrived });
     let mut exporter = sample();
     exporter.sources.push(gate.clone());
     let mut server = Server::start(exporter);

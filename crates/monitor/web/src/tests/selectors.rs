@@ -15,9 +15,8 @@ fn begin_maintenance(server: &Server, hosts: &str) -> WebAnswer {
 #[test]
 fn costly_selector_is_refused_by_every_route() {
     let serial = |n: u128| n.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
-    let mut server = Server::start(labelled(
-        (0..2_000).map(|n| ("serial", format!("{:032x}", serial(n)))),
-    ));
+    let mut server =
+        Server::start(labelled((0..2_000).map(|n| ("serial", format!("{:032x}", serial(n))))));
     // The patterns of a selector share its work, so the others keep this test short.
     let costly = "serial!~.*[0-7].{16}x|(?:.?){50}y".to_owned() + &",group=~.*".repeat(31);
     let answers = ["targets?order=name&", "summary?"].map(|route| select(&server, route, &costly));
@@ -44,9 +43,8 @@ fn values_are_literal_where_the_fleet_has_them_so() {
         ("note", "x, rack=r7"),
         ("size", "\"7\""),
     ];
-    let mut server = Server::start(labelled(
-        labels.iter().map(|&(name, value)| (name, value.to_owned())),
-    ));
+    let mut server =
+        Server::start(labelled(labels.iter().map(|&(name, value)| (name, value.to_owned()))));
     for (selector, expected) in [
         ("note=a b=c", "0"),
         ("note=a b=d", ""),

@@ -21,9 +21,8 @@ fn services_are_found_by_group_state_and_text() {
     ] {
         let page = get(&server, &format!("/api/v1/services{query}"));
         let services = page["services"].as_array().unwrap().iter();
-        let mut names: Vec<_> = services
-            .map(|service| service["service"].as_str().unwrap())
-            .collect();
+        let mut names: Vec<_> =
+            services.map(|service| service["service"].as_str().unwrap()).collect();
         names.sort_unstable();
         assert_eq!(names, found, "{query}");
     }
@@ -46,10 +45,7 @@ fn target_has_its_last_pings() {
     let mut server = Server::start(sample);
     let target = get(&server, "/api/v1/targets/web/web-1.example.org");
     assert_eq!(target["recent_rtt_seconds"], json!([0.000_999_936, null]));
-    assert_eq!(
-        target["ping_results"],
-        json!(["answered", "unsent", "overdue"])
-    );
+    assert_eq!(target["ping_results"], json!(["answered", "unsent", "overdue"]));
     assert_eq!(target["overdue_replies"], 1);
     assert_eq!(target["target"], "web-1.example.org");
     server.stop();

@@ -45,9 +45,7 @@ fn targets_are_listed_in_each_order_in_pages() {
     for (number, second) in [(0, 7), (1, 9), (3, 5), (4, 8)] {
         let verdict = live.published.verdicts.get(TargetIndex(number));
         let since = Moment(second * 1_000_000_000);
-        live.published
-            .verdicts
-            .set(TargetIndex(number), verdict.at(since));
+        live.published.verdicts.set(TargetIndex(number), verdict.at(since));
     }
     for (order, states) in [
         ("newest", ["overloaded", "dead", "up", "pending"]),
@@ -57,18 +55,11 @@ fn targets_are_listed_in_each_order_in_pages() {
     ] {
         let first = json(&server, &format!("targets?order={order}&limit=3"));
         let next = first["next"].as_str().unwrap();
-        let last = json(
-            &server,
-            &format!("targets?order={order}&limit=3&after={next}"),
-        );
+        let last = json(&server, &format!("targets?order={order}&limit=3&after={next}"));
         assert_eq!(last["next"], Value::Null);
         let pages = [first, last];
-        let found = pages
-            .iter()
-            .flat_map(|page| page["targets"].as_array().unwrap());
-        let found: Vec<_> = found
-            .map(|target| target["state"].as_str().unwrap())
-            .collect();
+        let found = pages.iter().flat_map(|page| page["targets"].as_array().unwrap());
+        let found: Vec<_> = found.map(|target| target["state"].as_str().unwrap()).collect();
         assert_eq!(found, states, "{order}");
     }
     server.stop();
@@ -98,10 +89,7 @@ fn silent_target_tells_nothing_of_the_present() {
     };
     assert_eq!(told(), [Some(0.000_095_123), Some(0.4)]);
     let states = &server.exporter.live.observed.target_states;
-    let dead = Opinion {
-        state: State::Dead,
-        beats: None,
-    };
+    let dead = Opinion { state: State::Dead, beats: None };
     states.set(TargetIndex(0), states.get(TargetIndex(0)), dead);
     assert_eq!(told(), [None; 2]);
     server.stop();
@@ -124,19 +112,13 @@ fn summary_counts_targets_of_a_group_or_a_label() {
     for (filter, expected) in [
         ("group=web", r#"{"overloaded":1,"pending":1,"up":1}"#),
         ("label=dc=ams", r#"{"overloaded":1,"pending":1,"up":1}"#),
-        (
-            "label=group=web,target!=x",
-            r#"{"overloaded":1,"pending":1,"up":1}"#,
-        ),
+        ("label=group=web,target!=x", r#"{"overloaded":1,"pending":1,"up":1}"#),
         ("label=slot=7%22", r#"{"pending":1}"#),
     ] {
         let summary = server.get(&format!("/api/v1/summary?{filter}"));
         let summary: serde_json::Value = serde_json::from_str(summary.text()).unwrap();
         let groups = summary["groups"].as_array().unwrap();
-        let targets: Vec<_> = groups
-            .iter()
-            .map(|group| group["targets"].to_string())
-            .collect();
+        let targets: Vec<_> = groups.iter().map(|group| group["targets"].to_string()).collect();
         assert_eq!(targets, [expected], "{filter}");
     }
     server.stop();
@@ -153,10 +135,7 @@ fn summary_tells_of_maintenance_and_of_lists_that_failed() {
     let all = json(&server, "summary");
     assert_eq!(all["failed_lists"].as_array().unwrap().len(), 2);
     let web = json(&server, "summary?group=web");
-    assert_eq!(
-        web["failed_lists"],
-        json!(["targets of group web: web.yml: gone"])
-    );
+    assert_eq!(web["failed_lists"], json!(["targets of group web: web.yml: gone"]));
     for summary in [&all, &web] {
         assert_eq!(summary["groups"][0]["maintenance"], json!({"up": 1}));
         let services = &summary["groups"][0]["service_maintenance"];
@@ -169,10 +148,7 @@ fn summary_tells_of_maintenance_and_of_lists_that_failed() {
 
 #[test]
 fn icmp_targets_have_no_port() {
-    for (probe, shown) in [
-        (Probe::Icmp, "192.0.2.1"),
-        (Probe::Heartprobe, "192.0.2.1:4862"),
-    ] {
+    for (probe, shown) in [(Probe::Icmp, "192.0.2.1"), (Probe::Heartprobe, "192.0.2.1:4862")] {
         let target = Target {
             address: Some(SocketAddr::from(([192, 0, 2, 1], 4862)).into()),
             ..Target::default()

@@ -43,12 +43,8 @@ impl ConnectionRequest<'_> {
     pub(super) fn socket_kind(&self) -> Option<SocketKind> {
         let is_plain =
             self.http.is_none() && self.egress.source.is_none() && self.egress.interface.is_none();
-        is_plain.then(|| {
-            (
-                self.to.is_ipv6(),
-                self.egress.traffic_class().unwrap_or(self.traffic_class),
-            )
-        })
+        is_plain
+            .then(|| (self.to.is_ipv6(), self.egress.traffic_class().unwrap_or(self.traffic_class)))
     }
 }
 
@@ -65,11 +61,7 @@ pub struct ProbeOutcome {
 
 impl ProbeOutcome {
     pub(super) const fn new(result: ConnectionResult, redirected_to: Option<Arc<str>>) -> Self {
-        Self {
-            result,
-            redirected_to,
-            chains: [None, None],
-        }
+        Self { result, redirected_to, chains: [None, None] }
     }
 }
 
@@ -113,21 +105,11 @@ impl Attempt {
             exchange: request
                 .http
                 .map(|query| Box::new(Exchange::new(query.clone(), request.name, request.to))),
-            redirects: request
-                .http
-                .and_then(|query| query.redirects.as_ref())
-                .map(|_| {
-                    let egress = request.egress.clone();
-                    Box::new(Redirects::new(
-                        request.to.ip(),
-                        egress,
-                        request.traffic_class,
-                    ))
-                }),
-            chains: request
-                .http
-                .filter(|query| query.may_use_tls())
-                .map(|_| Box::default()),
+            redirects: request.http.and_then(|query| query.redirects.as_ref()).map(|_| {
+                let egress = request.egress.clone();
+                Box::new(Redirects::new(request.to.ip(), egress, request.traffic_class))
+            }),
+            chains: request.http.filter(|query| query.may_use_tls()).map(|_| Box::default()),
             is_connected: false,
             has_result: false,
             is_used_up: false,
@@ -140,19 +122,14 @@ impl Attempt {
 
     /// Resets the connection. Returns the socket if it can be used again.
     pub(super) fn into_spare(self) -> Option<(SocketKind, Connection)> {
-        let kind = self
-            .kind
-            .filter(|_| self.is_connected && !self.is_used_up)?;
+        let kind = self.kind.filter(|_| self.is_connected && !self.is_used_up)?;
         self.connection.disconnect().ok()?;
         Some((kind, self.connection))
     }
 
     /// Returns whether the socket can be closed.
     pub(super) fn is_over(&self) -> bool {
-        let is_read = self
-            .exchange
-            .as_ref()
-            .is_none_or(|exchange| exchange.is_over());
+        let is_read = self.exchange.as_ref().is_none_or(|exchange| exchange.is_over());
         self.has_result && (is_read || !self.is_connected)
     }
 
@@ -178,15 +155,11 @@ impl Attempt {
 
     /// Returns whether it waits for the address of a redirect.
     pub(super) fn has_pending_redirect(&self) -> bool {
-        self.redirects
-            .as_ref()
-            .is_some_and(|redirects| redirects.is_pending())
+        self.redirects.as_ref().is_some_and(|redirects| redirects.is_pending())
     }
 
     fn is_redirected(&self) -> bool {
-        self.redirects
-            .as_ref()
-            .is_some_and(|redirects| redirects.has_begun())
+        self.redirects.as_ref().is_some_and(|redirects| redirects.has_begun())
     }
 
     /// Connects to the next server once its address is known, and registers that socket with `token`. Returns the finding if the
@@ -199,10 +172,7 @@ impl Attempt {
         token: u64,
         elapsed: Elapsed,
     ) -> Option<ProbeOutcome> {
-        let next = self
-            .redirects
-            .as_mut()?
-            .connect(names, descriptors, elapsed)?;
+        let next = self.redirects.as_mut()?.connect(names, descriptors, elapsed)?;
         self.is_connected = false;
         let result = match next {
             Ok((connection, exchange)) if poller.add(&connection, token).is_ok() => {
@@ -217,10 +187,8 @@ impl Attempt {
 
     fn conclude(&mut self, result: ConnectionResult) -> ProbeOutcome {
         self.has_result = true;
-        let mut finding = ProbeOutcome::new(
-            result,
-            self.redirects.as_deref().and_then(Redirects::origin),
-        );
+        let mut finding =
+            ProbeOutcome::new(result, self.redirects.as_deref().and_then(Redirects::origin));
         if let Some(chains) = self.chains.take() {
             let is_answered = matches!(result, ConnectionResult::Answered { .. });
             finding.chains = chains.finish(is_answered, self.redirects.is_some());
@@ -249,10 +217,7 @@ impl Attempt {
         buffer: &mut [u8],
     ) -> Option<ConnectionResult> {
         if !self.is_connected {
-            if let Some(refusal) = has_error
-                .then(|| refusal(&self.connection, self.to))
-                .flatten()
-            {
+            if let Some(refusal) = has_error.then(|| refusal(&self.connection, self.to)).flatten() {
                 if let Some(redirects) = &mut self.redirects
                     && redirects.has_untried_address()
                 {
@@ -292,10 +257,9 @@ impl Attempt {
         };
         let rtt = match elapsed.stalled {
             0 => elapsed.total,
-            stalled => elapsed
-                .total
-                .saturating_sub(stalled)
-                .max(self.handshake(elapsed).unwrap_or(0)),
+            stalled => {
+                elapsed.total.saturating_sub(stalled).max(self.handshake(elapsed).unwrap_or(0))
+            }
         };
         Some(if rtt <= elapsed.timeout {
             ConnectionResult::Answered { rtt, status }
@@ -315,11 +279,7 @@ impl Attempt {
     /// Returns whether the kernel chose the closed local port that is probed as the source, which TCP takes for a connection.
     fn is_with_itself(&self) -> bool {
         self.to.ip().is_loopback()
-            && self
-                .connection
-                .stream()
-                .local_addr()
-                .is_ok_and(|local| local == self.to)
+            && self.connection.stream().local_addr().is_ok_and(|local| local == self.to)
     }
 
     /// Returns the result if no connection is established. A target that has sent a redirect lives, whatever the next server does.
@@ -339,11 +299,7 @@ impl Attempt {
             ConnectionResult::Unsent
         } else if !self.is_connected {
             self.unreached(ConnectionResult::Silent)
-        } else if self
-            .exchange
-            .as_ref()
-            .is_some_and(|exchange| exchange.is_in_body())
-        {
+        } else if self.exchange.as_ref().is_some_and(|exchange| exchange.is_in_body()) {
             ConnectionResult::Failed(Failure::BodyIncomplete)
         } else {
             ConnectionResult::Failed(Failure::Timeout)

@@ -31,8 +31,7 @@ impl Chains {
     ) -> [Option<CertificateChain>; 2] {
         let knows_redirects = is_answered || !follows_redirects || self.redirects.is_refused();
         [
-            self.site
-                .or_else(|| is_answered.then(CertificateChain::default)),
+            self.site.or_else(|| is_answered.then(CertificateChain::default)),
             knows_redirects.then_some(self.redirects),
         ]
     }

@@ -92,11 +92,7 @@ struct Entry<T> {
 
 impl<T> Entry<T> {
     fn elapsed(&self, now: Moment, stalled: u64, timeout: u64) -> Elapsed {
-        Elapsed {
-            total: now.since(self.began),
-            stalled: stalled - self.stalled,
-            timeout,
-        }
+        Elapsed { total: now.since(self.began), stalled: stalled - self.stalled, timeout }
     }
 }
 
@@ -152,29 +148,16 @@ impl<T> Dialer<T> {
         request: &ConnectionRequest<'_>,
     ) -> io::Result<()> {
         let timeout = request.timeout.as_nanos() as u64;
-        let known = self
-            .queues
-            .iter()
-            .position(|queue| queue.timeout == timeout);
+        let known = self.queues.iter().position(|queue| queue.timeout == timeout);
         let place = known.unwrap_or_else(|| {
-            self.queues.push(Queue {
-                timeout,
-                first: 0,
-                entries: VecDeque::new(),
-            });
+            self.queues.push(Queue { timeout, first: 0, entries: VecDeque::new() });
             self.queues.len() - 1
         });
         let began = clock::monotonic();
         let fits = |kind| self.spares.iter().rposition(|(known, _)| *known == kind);
-        let spare = request
-            .socket_kind()
-            .and_then(fits)
-            .map(|place| self.spares.swap_remove(place).1);
-        let register = if spare.is_some() {
-            Poller::rename
-        } else {
-            Poller::add
-        };
+        let spare =
+            request.socket_kind().and_then(fits).map(|place| self.spares.swap_remove(place).1);
+        let register = if spare.is_some() { Poller::rename } else { Poller::add };
         let attempt = self.open_attempt(request, spare)?;
         let yields = match priority {
             Priority::Low => true,
@@ -251,19 +234,13 @@ impl<T> Dialer<T> {
     /// If no connection can continue.
     pub fn advance(&mut self, mut found: impl FnMut(&T, ProbeOutcome)) -> io::Result<bool> {
         self.looked = clock::monotonic();
-        let changes = if self.open == 0 {
-            Vec::new()
-        } else {
-            self.poller.changes()?
-        };
+        let changes = if self.open == 0 { Vec::new() } else { self.poller.changes()? };
         let now = self.account();
         let mut resolving = std::mem::take(&mut self.resolving);
         resolving.sort_unstable();
         resolving.dedup();
         let retries = resolving.into_iter().map(|token| (token, None));
-        let events = changes
-            .iter()
-            .map(|&(token, has_error)| (token, Some(has_error)));
+        let events = changes.iter().map(|&(token, has_error)| (token, Some(has_error)));
         for (token, has_error) in events.chain(retries) {
             // A spare socket still reports its last token. So does a closed socket while a forked child holds it, before `exec`.
             let Some((entry, timeout)) = find(&mut self.queues, token) else {
@@ -289,8 +266,7 @@ impl<T> Dialer<T> {
                     token,
                     elapsed,
                 );
-                self.resolving
-                    .extend(attempt.needs_polling().then_some(token));
+                self.resolving.extend(attempt.needs_polling().then_some(token));
             }
             if let Some(finding) = finding {
                 entry.result = Some(finding.result);
@@ -312,9 +288,8 @@ impl<T> Dialer<T> {
     /// That repeats no certificates which were reported before.
     pub fn pop_ended(&mut self) -> Option<(T, ProbeOutcome)> {
         let (entry, timeout) = self.queues.iter_mut().find_map(|queue| {
-            let entry = queue
-                .entries
-                .pop_front_if(|entry| entry.began + queue.timeout <= self.looked)?;
+            let entry =
+                queue.entries.pop_front_if(|entry| entry.began + queue.timeout <= self.looked)?;
             queue.first += 1;
             Some((entry, queue.timeout))
         })?;
@@ -353,20 +328,12 @@ impl<T> Dialer<T> {
     fn sleep(&mut self, watches: bool, waker: &Waker, mut until: Moment) -> io::Result<()> {
         let now = self.account();
         if self.open > 0 {
-            let longest = if self.resolving.is_empty() {
-                MAX_WAIT
-            } else {
-                NAME_WAIT
-            };
+            let longest = if self.resolving.is_empty() { MAX_WAIT } else { NAME_WAIT };
             until = until.min(now + longest);
         }
         self.accounted = until.max(now);
         // Without connections, only spare sockets can have reported something.
-        let waited = wait(
-            (watches && self.open > 0).then_some(&self.poller),
-            waker,
-            until,
-        );
+        let waited = wait((watches && self.open > 0).then_some(&self.poller), waker, until);
         self.account();
         waited
     }

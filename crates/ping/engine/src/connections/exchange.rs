@@ -106,12 +106,7 @@ impl Exchange {
     }
 
     fn has_read_enough(&self) -> bool {
-        self.received
-            > if self.is_in_body() {
-                MAX_BYTES_WITH_BODY
-            } else {
-                MAX_BYTES
-            }
+        self.received > if self.is_in_body() { MAX_BYTES_WITH_BODY } else { MAX_BYTES }
     }
 
     /// Writes what waits, and reads once. Returns whether there may be more to read.
@@ -133,19 +128,14 @@ impl Exchange {
             session.set_buffer_limit(None);
             // It is sent after the handshake.
             let request = std::mem::take(&mut self.request);
-            session
-                .writer()
-                .write_all(&request)
-                .map_err(|_| Stop::Failed(Failure::Handshake))?;
+            session.writer().write_all(&request).map_err(|_| Stop::Failed(Failure::Handshake))?;
             self.session = Some(Box::new(session));
             return Ok(true);
         };
         // If that fails, an alert that tells why may still wait to be read.
-        while session.wants_write()
-            && session
-                .write_tls(&mut stream)
-                .is_ok_and(|length| length > 0)
-        {}
+        while session.wants_write() && session.write_tls(&mut stream).is_ok_and(|length| length > 0)
+        {
+        }
         let length = progress(session.read_tls(&mut stream))?;
         self.received += length;
         let error: Option<TlsError> = session.process_new_packets().err();

@@ -114,11 +114,7 @@ impl Worker {
             conntrack: (Moment(0), Moment(0)),
             log_limit: LogLimit::default(),
         };
-        let name = if probe == Probe::Http {
-            "http-probes"
-        } else {
-            "tcp-probes"
-        };
+        let name = if probe == Probe::Http { "http-probes" } else { "tcp-probes" };
         let woken = waker.clone();
         supervisor::spawn(name, Duty::Vital, move || {
             // The prober may be bound to one CPU. If this fails, they share it.
@@ -132,20 +128,12 @@ impl Worker {
                 report(Err(error));
             }
         })?;
-        Ok(Self {
-            batches: Some(batches),
-            reports,
-            waker,
-        })
+        Ok(Self { batches: Some(batches), reports, waker })
     }
 
     pub(super) fn submit(&self, batch: Batch) {
         // `collect` notices that the thread has ended.
-        if self
-            .batches
-            .as_ref()
-            .is_some_and(|batches| batches.send(batch).is_ok())
-        {
+        if self.batches.as_ref().is_some_and(|batches| batches.send(batch).is_ok()) {
             self.waker.wake();
         }
     }
@@ -157,9 +145,7 @@ impl Worker {
                 Ok(report) => ended.extend(report?),
                 Err(TryRecvError::Empty) => return Ok(()),
                 Err(TryRecvError::Disconnected) => {
-                    return Err(io::Error::other(
-                        "the thread for TCP or HTTP probes has ended",
-                    ));
+                    return Err(io::Error::other("the thread for TCP or HTTP probes has ended"));
                 }
             }
         }
@@ -202,8 +188,7 @@ impl WorkerThread {
             if has_answers && self.probe == Probe::Tcp {
                 self.dialer.nap(waker, until.min(now + NAP))?;
             } else {
-                self.dialer
-                    .wait(waker, until.min(now + supervisor::MAX_WAIT))?;
+                self.dialer.wait(waker, until.min(now + supervisor::MAX_WAIT))?;
             }
         }
     }
@@ -230,10 +215,8 @@ impl WorkerThread {
                 Err(io::Error::from_raw_os_error(libc::ETIME))
             } else {
                 let state = self.recorder.observed.target_states.get(due.target);
-                let policy = AnswerPolicy {
-                    late_after_ns: nanos(class.late_after),
-                    group: class.group,
-                };
+                let policy =
+                    AnswerPolicy { late_after_ns: nanos(class.late_after), group: class.group };
                 let tag = (*due, policy);
                 self.dialer.begin_with(priority(state), tag, &request)
             };
@@ -257,8 +240,7 @@ impl WorkerThread {
 
     fn advance(&mut self) -> io::Result<bool> {
         let recorder = &self.recorder;
-        self.dialer
-            .advance(|(due, policy), finding| recorder.record(due, policy, finding))
+        self.dialer.advance(|(due, policy), finding| recorder.record(due, policy, finding))
     }
 
     /// Takes the connections whose timeout has ended.
@@ -312,13 +294,7 @@ impl DueProbe {
         result: ConnectionResult,
         redirected_to: Option<Arc<str>>,
     ) -> EndedConnection {
-        EndedConnection {
-            target: self.target,
-            seq: self.seq,
-            at: self.at,
-            result,
-            redirected_to,
-        }
+        EndedConnection { target: self.target, seq: self.seq, at: self.at, result, redirected_to }
     }
 }
 
@@ -338,9 +314,7 @@ impl Recorder {
     fn record_chains(&self, due: &DueProbe, chains: [Option<CertificateChain>; 2]) {
         for (owner, chain) in ChainOwner::ALL.into_iter().zip(chains) {
             if let Some(chain) = chain.filter(|_| self.is_current(due)) {
-                self.observed
-                    .connections
-                    .set_chain(due.target, owner, chain);
+                self.observed.connections.set_chain(due.target, owner, chain);
             }
         }
     }
@@ -354,10 +328,8 @@ impl Recorder {
         match finding.result {
             ConnectionResult::Answered { rtt, .. } => {
                 let is_late = rtt > policy.late_after_ns;
-                self.observed
-                    .record_connection(due.target, due.seq, rtt, is_late);
-                self.counters
-                    .count(if is_late { Fate::Late } else { Fate::Ok });
+                self.observed.record_connection(due.target, due.seq, rtt, is_late);
+                self.counters.count(if is_late { Fate::Late } else { Fate::Ok });
                 self.counters.observe(policy.group, rtt);
             }
             ConnectionResult::Rejected(reason, _) => self.metrics.pings.rejected(reason),

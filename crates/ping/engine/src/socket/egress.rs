@@ -43,12 +43,7 @@ impl Egresses {
                 |known: &KnownEgress| known.egress == class.egress && known.is_udp == is_udp;
             self.known.iter().position(is_same).or_else(|| {
                 let egress = class.egress.clone();
-                self.known.push(KnownEgress {
-                    egress,
-                    is_udp,
-                    via: None,
-                    valid_until: Moment(0),
-                });
+                self.known.push(KnownEgress { egress, is_udp, via: None, valid_until: Moment(0) });
                 Some(self.known.len() - 1)
             })
         };

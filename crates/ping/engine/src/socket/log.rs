@@ -141,9 +141,7 @@ pub fn unusable_answer(
     let (length, needed) = if probe == ProbeKind::Icmp {
         (Echo::reply(datagram.bytes)?.payload.len(), LEN)
     } else {
-        classes
-            .iter()
-            .find(|class| class.probe == ProbeKind::Stamp)?;
+        classes.iter().find(|class| class.probe == ProbeKind::Stamp)?;
         (datagram.bytes.len(), SHORTEST_ANSWER)
     };
     Some(if length < needed {
@@ -171,9 +169,5 @@ fn shown(address: SocketAddr, probe: ProbeKind) -> String {
 }
 
 fn again(times: u64) -> String {
-    if times > 1 {
-        format!(" ({times} such in the last minute)")
-    } else {
-        String::new()
-    }
+    if times > 1 { format!(" ({times} such in the last minute)") } else { String::new() }
 }

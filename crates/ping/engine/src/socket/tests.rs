@@ -13,18 +13,13 @@ fn stamp_ping_waits_for_no_batch_with_ebpf() {
         ..InterfaceEngine::loopback()
     }]);
     let mut engine = SocketEngine::open(None, 1, Arc::default(), metrics).unwrap();
-    let classes = [ProbeKind::Heartprobe, ProbeKind::Stamp].map(|probe| ProbePolicy {
-        probe,
-        ..ProbePolicy::default()
-    });
+    let classes = [ProbeKind::Heartprobe, ProbeKind::Stamp]
+        .map(|probe| ProbePolicy { probe, ..ProbePolicy::default() });
     let host = UdpSocket::bind("127.0.0.1:0").unwrap();
     let address = host.local_addr().unwrap();
     let table = Table::in_memory(7).unwrap();
     for (row, class) in table.rows().iter().zip([0, 0, 0, 1, 1, 0, 0]) {
-        row.assign(
-            Some((address.ip().into(), address.port())),
-            ClassIndex(class),
-        );
+        row.assign(Some((address.ip().into(), address.port())), ClassIndex(class));
     }
     let (mut targets, mut departures) = ((0..7).map(TargetIndex).collect(), Vec::new());
     engine.send(table.rows(), &classes, &mut targets, &mut departures);

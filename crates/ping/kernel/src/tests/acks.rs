@@ -14,10 +14,7 @@ use super::*;
 
 const WHO: [u64; 2] = [11, 22];
 const HOUR: u64 = 3_600_000_000_000;
-const PERMIT: AckPermit = AckPermit {
-    interval: 1_200_000,
-    timeout: 3_600_000,
-};
+const PERMIT: AckPermit = AckPermit { interval: 1_200_000, timeout: 3_600_000 };
 
 /// The gateway is not the router that delivers the beats.
 const MACS: [[u8; 6]; 2] = [[2, 0, 0, 0, 0, 9], [2, 0, 0, 0, 0, 1]];
@@ -50,10 +47,7 @@ impl Session {
     fn without_lease() -> Self {
         let mut kernel = Kernel::load(sizes(1, 1, 2)).unwrap();
         kernel.set_settings(&settings(1)).unwrap();
-        kernel
-            .pages()
-            .insert_service(WHO, RowIndex(1), TargetIndex(0))
-            .unwrap();
+        kernel.pages().insert_service(WHO, RowIndex(1), TargetIndex(0)).unwrap();
         let [(own, host), _] = ends();
         Self {
             hops: kernel.take_hops().unwrap(),
@@ -87,20 +81,14 @@ impl Session {
 
     /// Runs `case` with a fresh session, at both hooks and in both address families.
     fn each(&mut self, mut case: impl FnMut(&mut Self)) {
-        for ((own, host), is_tc) in ends()
-            .into_iter()
-            .flat_map(|ends| [(ends, false), (ends, true)])
+        for ((own, host), is_tc) in
+            ends().into_iter().flat_map(|ends| [(ends, false), (ends, true)])
         {
             (self.beat, self.key, self.is_tc) = (beat(11), keys()[0], is_tc);
             let packet = self.beat.encode(&self.key);
             self.frame = TestFrame::new(host, (own.ip(), BEAT_PORT).into(), &packet);
-            self.hop = Hop {
-                macs: MACS,
-                interface: InterfaceIndex(1),
-                ..Hop::default()
-            };
-            self.row(0)
-                .assign(Some((host.ip().into(), 4862)), ClassIndex(0));
+            self.hop = Hop { macs: MACS, interface: InterfaceIndex(1), ..Hop::default() };
+            self.row(0).assign(Some((host.ip().into(), 4862)), ClassIndex(0));
             self.row(0).set_hop(HopIndex(1));
             self.row(1).assign_service(WHO);
             self.row(1).open_session(&beat(10), now() - 2_000_000);
@@ -118,10 +106,7 @@ impl Session {
         self.frame.udp_checksum = self.frame.right_checksum();
         let (program, [sent, passed]) = if self.is_tc {
             let program = self.kernel.programs.as_mut().unwrap().receive_tc();
-            (
-                program.unwrap().fd().unwrap().as_fd(),
-                [TC_REDIRECT, TC_NEXT],
-            )
+            (program.unwrap().fd().unwrap().as_fd(), [TC_REDIRECT, TC_NEXT])
         } else {
             (self.kernel.receive(), [XDP_TX, XDP_PASS])
         };
@@ -154,37 +139,22 @@ fn routine_beat_gets_the_bytes_that_the_socket_would_send() {
     session.each(|session| {
         (session.beat, session.key) = (beat(11).with_ack(true), keys()[1]);
         session.kernel.table.hosts()[1].set_beat_key(Some(session.key.fingerprint()));
-        assert_eq!(
-            session.deliver(),
-            Some(session.frame_of(session.beat.ack()))
-        );
+        assert_eq!(session.deliver(), Some(session.frame_of(session.beat.ack())));
         assert_eq!(session.row(1).newest_beat().seq, 11);
     });
     session.each(|session| {
         session.hop.vlan = 7;
         let with_restored_tag = session.deliver();
         session.frame.vlan = vec![0x8100];
-        assert_eq!(
-            with_restored_tag,
-            (!session.is_tc).then(|| session.frame_of(detailed))
-        );
+        assert_eq!(with_restored_tag, (!session.is_tc).then(|| session.frame_of(detailed)));
     });
     // At TC, a tag that is still in the frame is a second one.
     session.each(|session| {
         (session.frame.vlan, session.hop.vlan) = (vec![0x8100], 7);
-        assert_eq!(
-            session.deliver(),
-            (!session.is_tc).then(|| session.frame_of(detailed))
-        );
+        assert_eq!(session.deliver(), (!session.is_tc).then(|| session.frame_of(detailed)));
     });
-    assert_eq!(
-        session.kernel.counters().fates().beats[BeatFate::Ok as usize],
-        12
-    );
-    assert_eq!(
-        [(); 2].map(|()| session.kernel.counters().take_acks()),
-        [12, 0]
-    );
+    assert_eq!(session.kernel.counters().fates().beats[BeatFate::Ok as usize], 12);
+    assert_eq!([(); 2].map(|()| session.kernel.counters().take_acks()), [12, 0]);
 }
 
 #[test]
@@ -199,9 +169,7 @@ fn every_other_beat_is_left_to_the_socket() {
         ("a query", |session| session.beat.seq = 0),
         ("the socket's turn", |session| {
             session.row(1).assign_service(WHO);
-            session
-                .row(1)
-                .open_session(&beat(SOCKET_ACK_PERIOD - 1), now());
+            session.row(1).open_session(&beat(SOCKET_ACK_PERIOD - 1), now());
             session.beat.seq = SOCKET_ACK_PERIOD;
         }),
         ("another sender", |session| session.beat.epoch += 1),
@@ -221,10 +189,7 @@ fn every_other_beat_is_left_to_the_socket() {
         }),
         ("no permit", |session| session.permit(None)),
         ("an expired session", |session| {
-            session.permit(Some(AckPermit {
-                timeout: 1,
-                ..PERMIT
-            }));
+            session.permit(Some(AckPermit { timeout: 1, ..PERMIT }));
         }),
         ("another source", |session| {
             session.frame.source.set_ip(session.frame.destination.ip());

@@ -22,10 +22,7 @@ impl BeatReceiver {
     fn new() -> Self {
         let mut kernel = Kernel::load(sizes(1, 1, 1)).unwrap();
         kernel.set_settings(&settings(1)).unwrap();
-        kernel
-            .pages()
-            .insert_service(WHO, RowIndex(1), TargetIndex(0))
-            .unwrap();
+        kernel.pages().insert_service(WHO, RowIndex(1), TargetIndex(0)).unwrap();
         let table = kernel.table();
         table.rows()[1].assign_service(WHO);
         Self { kernel, table }
@@ -48,11 +45,7 @@ impl BeatReceiver {
 }
 
 fn beat(seq: u32) -> Message {
-    Message {
-        health: 0x1234_1678,
-        boot: 5,
-        ..Message::beat(WHO[0], WHO[1], seq, SENDER, 1 << 40)
-    }
+    Message { health: 0x1234_1678, boot: 5, ..Message::beat(WHO[0], WHO[1], seq, SENDER, 1 << 40) }
 }
 
 #[test]
@@ -74,10 +67,7 @@ fn beats_of_an_open_session_are_counted_once_and_consumed() {
     assert!(heard.at > before && heard.at <= now());
     assert_eq!((heard.seq, heard.time), (3, 1 << 32));
     let row = monitor.row();
-    assert_eq!(
-        (row.received(), row.health(), row.boot()),
-        (3, 0x1234_1678, 5)
-    );
+    assert_eq!((row.received(), row.health(), row.boot()), (3, 0x1234_1678, 5));
     // Each came by IPv4 and by IPv6.
     let mut expected = BeatFates::default();
     expected[BeatFate::Ok as usize] = 2;
@@ -101,15 +91,10 @@ fn flood_is_dropped_and_counted_except_for_a_few() {
         let malformed = malformed(&frame(&beat(101).encode(&keys()[0]))).into_iter();
         let malformed = malformed.map(|(_, bytes)| (BeatFate::Malformed, bytes));
         for (fate, bytes) in wrong.into_iter().chain(malformed) {
-            assert_limited(monitor.kernel.receive(), &bytes, fate as usize, || {
-                monitor.beats()
-            });
+            assert_limited(monitor.kernel.receive(), &bytes, fate as usize, || monitor.beats());
         }
     }
-    assert_eq!(
-        (monitor.row().newest_beat().at, monitor.row().received()),
-        (7, 1)
-    );
+    assert_eq!((monitor.row().newest_beat().at, monitor.row().received()), (7, 1));
 }
 
 #[test]
@@ -121,10 +106,7 @@ fn stale_beats_are_dropped_and_change_nothing() {
     let mut expected = BeatFates::default();
     expected[BeatFate::Stale as usize] = 2;
     assert_eq!(monitor.beats(), expected);
-    assert_eq!(
-        (monitor.row().newest_beat().at, monitor.row().received()),
-        (7, 1)
-    );
+    assert_eq!((monitor.row().newest_beat().at, monitor.row().received()), (7, 1));
 }
 
 #[test]
@@ -133,23 +115,13 @@ fn beats_for_the_daemon_pass() {
     let monitor = BeatReceiver::new();
     let key = keys()[0];
     monitor.row().open_session(&beat(1), 7);
-    let restarted = Message {
-        epoch: SENDER + 1,
-        ..beat(1)
-    };
-    let stranger = Message {
-        sent: 23,
-        ..beat(2)
-    };
+    let restarted = Message { epoch: SENDER + 1, ..beat(1) };
+    let stranger = Message { sent: 23, ..beat(2) };
     let pong = beat(2).pong(0, 0, 0, 0);
     let asking = beat(2).with_ack(true);
     let failed = beat(2).with_failure();
     for message in [asking, failed, restarted, stranger, pong] {
-        assert_eq!(
-            monitor.run(&message.encode(&key)),
-            [XDP_PASS; 2],
-            "{message:?}"
-        );
+        assert_eq!(monitor.run(&message.encode(&key)), [XDP_PASS; 2], "{message:?}");
     }
     assert_eq!(monitor.beats(), BeatFates::default());
     assert_eq!(monitor.row().newest_beat().seq, 1);
@@ -167,25 +139,15 @@ fn beats_for_the_daemon_pass() {
 #[ignore = "needs root"]
 fn services_are_found_in_pages_that_are_added_later() {
     let services = probe_common::pages::DIRECTORY_BOUNDS[1] + 1;
-    let (mut kernel, loader) = Kernel::create(MapSizes {
-        services,
-        ..sizes(1, 1, 1)
-    })
-    .unwrap();
+    let (mut kernel, loader) = Kernel::create(MapSizes { services, ..sizes(1, 1, 1) }).unwrap();
     kernel.set_programs(loader.load().unwrap());
     kernel.set_addresses(everything()).unwrap();
     kernel.set_settings(&settings(1)).unwrap();
-    let monitor = BeatReceiver {
-        table: kernel.table(),
-        kernel,
-    };
+    let monitor = BeatReceiver { table: kernel.table(), kernel };
     let beat = |seq| Message::beat(WHO[0], WHO[1], seq, 7, u64::from(seq) << 30);
     // The identity moves from one part of the directory to another, in both directions.
     for service in [0, services - 1, 5_000] {
-        let size = FleetSize {
-            services: service + 1,
-            ..FleetSize::default()
-        };
+        let size = FleetSize { services: service + 1, ..FleetSize::default() };
         let (pages, index) = (monitor.kernel.pages(), RowIndex(1 + service));
         pages.grow(size).unwrap();
         let row = &monitor.table.rows()[index];
@@ -257,8 +219,6 @@ fn merged_messages_pass_unless_they_are_forged() {
         }
         assert_eq!(counts(), before);
         let forged = pair(beats_at, beat(1), &wrong_key);
-        assert_limited(program, &forged, BeatFate::Malformed as usize, || {
-            monitor.beats()
-        });
+        assert_limited(program, &forged, BeatFate::Malformed as usize, || monitor.beats());
     }
 }

@@ -72,32 +72,20 @@ where
 fn messages() -> impl Strategy<Value = Message> {
     let times = select(vec![0, 0, 2_500_000_000, 5_000_000_000]);
     let identity = SERVICE.map(|name| mostly(Just(name)));
-    let numbers = (
-        mostly(SENT - 70..=SENT + 10),
-        mostly(Just(EPOCH)),
-        mostly(Just(0_u32)),
-    );
-    let all = (
-        mostly(Just(0_u8)),
-        mostly(times),
-        identity,
-        numbers,
-        any::<[u32; 2]>(),
-    );
-    all.prop_map(
-        |(flags, time, [received, sent], (seq, epoch, session), [health, boot])| Message {
-            flags,
-            seq,
-            epoch,
-            health,
-            time,
-            received,
-            sent,
-            boot,
-            session,
-            ..Message::ping(0, 0, 0, 0)
-        },
-    )
+    let numbers = (mostly(SENT - 70..=SENT + 10), mostly(Just(EPOCH)), mostly(Just(0_u32)));
+    let all = (mostly(Just(0_u8)), mostly(times), identity, numbers, any::<[u32; 2]>());
+    all.prop_map(|(flags, time, [received, sent], (seq, epoch, session), [health, boot])| Message {
+        flags,
+        seq,
+        epoch,
+        health,
+        time,
+        received,
+        sent,
+        boot,
+        session,
+        ..Message::ping(0, 0, 0, 0)
+    })
 }
 
 fn damages() -> impl Strategy<Value = Damage> {
@@ -186,11 +174,7 @@ impl Draft {
             end.set_port(port.unwrap_or(end.port()));
         }
         let packet = self.message(to_host).encode(&self.key());
-        let (source, destination) = if to_host {
-            (monitor, host)
-        } else {
-            (host, monitor)
-        };
+        let (source, destination) = if to_host { (monitor, host) } else { (host, monitor) };
         let frame = TestFrame::new(source, destination, &packet);
         let ping = StampPacket::ping(&packet);
         let mut frame = match self.format {
@@ -231,11 +215,7 @@ impl Draft {
             MessageFormat::EchoRequest | MessageFormat::EchoReply => (Kind::Ping, 1),
             MessageFormat::Stamp => (Kind::Ping, 2),
         };
-        let target = if is_beat {
-            0
-        } else {
-            3 * u32::from(self.is_ipv6) + probe
-        };
+        let target = if is_beat { 0 } else { 3 * u32::from(self.is_ipv6) + probe };
         let Message { seq, epoch, .. } = self.message;
         let target = self.target.unwrap_or(target);
         let time = now().wrapping_sub(self.message.time);
@@ -243,11 +223,6 @@ impl Draft {
             // It has no room for more.
             return Message::ping(target, seq, epoch, time);
         }
-        Message {
-            kind: self.kind.unwrap_or(kind),
-            target,
-            time,
-            ..self.message
-        }
+        Message { kind: self.kind.unwrap_or(kind), target, time, ..self.message }
     }
 }

@@ -60,11 +60,8 @@ impl TestFrame {
 
     /// Returns the same message in an ICMP echo request, or in a reply. The port of the monitor is its identifier.
     pub fn echo(mut self, is_reply: bool) -> Self {
-        let (protocol, request, reply) = if self.source.is_ipv4() {
-            (1, 8, 0)
-        } else {
-            (58, 128, 129)
-        };
+        let (protocol, request, reply) =
+            if self.source.is_ipv4() { (1, 8, 0) } else { (58, 128, 129) };
         self.protocol = protocol;
         self.icmp = Some(if is_reply { reply } else { request });
         self.udp_checksum = self.right_checksum();
@@ -111,11 +108,7 @@ impl TestFrame {
     fn udp(&self) -> Vec<u8> {
         if let Some(kind) = self.icmp {
             let is_request = [8, 128].contains(&kind);
-            let monitor = if is_request {
-                self.source
-            } else {
-                self.destination
-            };
+            let monitor = if is_request { self.source } else { self.destination };
             let seq = self.payload.get(14..16).unwrap_or(&[0, 0]);
             let header = [
                 &[kind, 0][..],
@@ -136,10 +129,7 @@ impl TestFrame {
 
     /// Returns the checksum of UDP or ICMP that is right for what the frame holds.
     pub fn right_checksum(&self) -> u16 {
-        let bare = Self {
-            udp_checksum: 0,
-            ..self.clone()
-        };
+        let bare = Self { udp_checksum: 0, ..self.clone() };
         let mut pseudo = Vec::new();
         for ip in [self.source.ip(), self.destination.ip()] {
             match ip {
@@ -198,10 +188,7 @@ pub fn assert_limited<const N: usize>(
     let mut after = counts();
     let dropped = after[fate] - before[fate];
     let (fewest, all) = (u64::from(FLOOD / 2), u64::from(FLOOD));
-    assert!(
-        (fewest..=all).contains(&dropped),
-        "{dropped} dropped: {frame:02x?}"
-    );
+    assert!((fewest..=all).contains(&dropped), "{dropped} dropped: {frame:02x?}");
     if before == [0; N] {
         assert!(dropped < all, "a little passes");
     }
@@ -244,11 +231,7 @@ fn test(
         data_out: out.as_mut_ptr() as u64,
         repeat,
         context_size_in: size_of_val(context) as u32,
-        context_in: if context.is_empty() {
-            0
-        } else {
-            context.as_ptr() as u64
-        },
+        context_in: if context.is_empty() { 0 } else { context.as_ptr() as u64 },
         ..TestRun::default()
     };
     // SAFETY: `frame`, `context` and `out` have the given sizes, and the kernel writes only `out`.

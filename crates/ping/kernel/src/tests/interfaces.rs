@@ -30,14 +30,7 @@ fn xdp_is_native_if_the_driver_supports_it() {
         ] {
             let attached = kernel.attach(interface, want).unwrap();
             let stamp = true;
-            assert_eq!(
-                attached,
-                Attached {
-                    receive: Hook::Xdp(receive),
-                    stamp
-                },
-                "{interface}"
-            );
+            assert_eq!(attached, Attached { receive: Hook::Xdp(receive), stamp }, "{interface}");
             let again = kernel.attach(interface, want).unwrap();
             assert_eq!(again, attached, "{interface}");
         }
@@ -97,10 +90,7 @@ fn detached_program_is_noticed_and_attached_again() {
                 Hook::Tc => kernel.attach_tc("probe0"),
                 Hook::Xdp(_) => kernel.attach("probe0", XdpMode::Auto),
             };
-            let whole = Some(Attached {
-                receive,
-                stamp: true,
-            });
+            let whole = Some(Attached { receive, stamp: true });
             assert_eq!(attached.ok(), whole);
             assert_eq!(kernel.repair(), []);
 
@@ -124,20 +114,16 @@ fn filter_replaces_the_one_of_a_dead_daemon() {
     in_namespace(move || {
         ip("link add probe0 type veth peer name probe1");
         let program = kernel.programs.as_mut().unwrap().stamp().unwrap();
-        for (direction, side) in [
-            (TcAttachType::Egress, "egress"),
-            (TcAttachType::Ingress, "ingress"),
-        ] {
+        for (direction, side) in
+            [(TcAttachType::Egress, "egress"), (TcAttachType::Ingress, "ingress")]
+        {
             let Ok(left_behind) = Filter::attach(program, "probe0", direction, 1) else {
                 eprintln!("skipped: this kernel has no clsact qdisc or no BPF filters");
                 return;
             };
             std::mem::forget(left_behind);
-            let filters = || {
-                tc(&format!("filter show dev probe0 {side}"))
-                    .matches("direct-action")
-                    .count()
-            };
+            let filters =
+                || tc(&format!("filter show dev probe0 {side}")).matches("direct-action").count();
             let filter = Filter::attach(program, "probe0", direction, 1).unwrap();
             assert!(filter.is_intact(program));
             assert_eq!(filters(), 1);
@@ -165,25 +151,17 @@ fn veth_pair() {
         wait_for(end, || is_up(end));
     }
     for (_, host) in ends() {
-        ip(&format!(
-            "neigh add {} lladdr 02:00:00:00:00:02 dev probe0",
-            host.ip()
-        ));
+        ip(&format!("neigh add {} lladdr 02:00:00:00:00:02 dev probe0", host.ip()));
     }
 }
 
 /// Pings over IPv4 and IPv6, from a socket at one end to the program at the other, and back. Without a mode, TC receives.
 fn round_trips(want: Option<XdpMode>) {
-    let (mut monitor, mut host) = (
-        Kernel::load(sizes(2, 1, 1)).unwrap(),
-        ReflectKernel::load().unwrap(),
-    );
+    let (mut monitor, mut host) =
+        (Kernel::load(sizes(2, 1, 1)).unwrap(), ReflectKernel::load().unwrap());
     monitor.set_settings(&settings(2)).unwrap();
-    let class = ProbePolicy {
-        timeout_ns: u32::MAX,
-        late_after_ns: u32::MAX,
-        ..ProbePolicy::default()
-    };
+    let class =
+        ProbePolicy { timeout_ns: u32::MAX, late_after_ns: u32::MAX, ..ProbePolicy::default() };
     monitor.set_classes(&[class]).unwrap();
     host.set(&reflector()).unwrap();
     host.set_addresses(everything()).unwrap();

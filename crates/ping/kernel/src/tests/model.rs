@@ -70,14 +70,7 @@ impl<'a> IpPacket<'a> {
             }
             _ => return None,
         };
-        Some(Self {
-            frame,
-            at: [at, at + header],
-            length,
-            protocol,
-            ttl,
-            source,
-        })
+        Some(Self { frame, at: [at, at + header], length, protocol, ttl, source })
     }
 
     /// Returns 0 for IPv4 and 1 for IPv6.
@@ -116,9 +109,7 @@ impl<'a> IpPacket<'a> {
             start == [icmp::PROTOCOL[self.family()], types[self.family()], 0]
         };
         let content = self.content();
-        content
-            .filter(|content| content.len() == icmp::ECHO)
-            .filter(is_one)
+        content.filter(|content| content.len() == icmp::ECHO).filter(is_one)
     }
 
     /// Returns the sum that the checksum of UDP or ICMP makes 0xffff.
@@ -277,8 +268,7 @@ pub fn reflect(frame: &[u8], reflector: &Reflector) -> ReflectedFrame {
             let malformed = FrameFate::Limited(Reflection::Malformed);
             let ping = Packet::from_bytes(udp.payload).map_err(|_| malformed)?;
             let pong = reflector.answer(&ping, 0, 0);
-            pong.map(|pong| pong.to_bytes().to_vec())
-                .map_err(FrameFate::Limited)
+            pong.map(|pong| pong.to_bytes().to_vec()).map_err(FrameFate::Limited)
         } else {
             return Err(FrameFate::Foreign);
         };
@@ -287,10 +277,7 @@ pub fn reflect(frame: &[u8], reflector: &Reflector) -> ReflectedFrame {
         }
         Ok(ip.answer(&payload?))
     };
-    ReflectedFrame {
-        answer: answer(),
-        is_stamp,
-    }
+    ReflectedFrame { answer: answer(), is_stamp }
 }
 
 impl IpPacket<'_> {

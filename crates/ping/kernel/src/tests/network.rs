@@ -28,9 +28,7 @@ pub fn tc(arguments: &str) -> String {
 }
 
 pub fn is_up(interface: &str) -> bool {
-    let link = Command::new("ip")
-        .args(["-o", "link", "show", "up", interface])
-        .output();
+    let link = Command::new("ip").args(["-o", "link", "show", "up", interface]).output();
     String::from_utf8_lossy(&link.unwrap().stdout).contains("state UP")
 }
 

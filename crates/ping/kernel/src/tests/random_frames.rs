@@ -26,16 +26,7 @@ use crate::reflect::ReflectKernel;
 const AROUND: [u16; 8] = {
     let [v4, v6] = FIRST_PORTS;
     let last = ports::PORTS - 1;
-    [
-        v4 - 1,
-        v4,
-        v4 + last,
-        v4 + last + 1,
-        v6 - 1,
-        v6,
-        v6 + last,
-        v6 + last + 1,
-    ]
+    [v4 - 1, v4, v4 + last, v4 + last + 1, v6 - 1, v6, v6 + last, v6 + last + 1]
 };
 
 fn hex(bytes: &[u8]) -> String {
@@ -69,14 +60,7 @@ fn contents(row: &Row) -> impl PartialEq + std::fmt::Debug + use<> {
     let answered = (0..64).filter(|&seq| row.answer(seq) != PingAnswer::None);
     let (newest, _) = row.pong();
     let answered: Vec<_> = answered.collect();
-    (
-        newest,
-        answered,
-        row.sent(),
-        row.received(),
-        row.health(),
-        row.boot(),
-    )
+    (newest, answered, row.sent(), row.received(), row.health(), row.boot())
 }
 
 /// Sets all rows to what they are before each frame.
@@ -112,10 +96,7 @@ fn monitor_receives_random_frames_as_its_sockets_do() {
     let classes = ProbeKind::WORDS.map(|(_, probe)| class(0, probe));
     kernel.set_settings(&settings).unwrap();
     kernel.set_classes(&classes).unwrap();
-    kernel
-        .pages()
-        .insert_service(SERVICE, RowIndex(TARGETS), TargetIndex(0))
-        .unwrap();
+    kernel.pages().insert_service(SERVICE, RowIndex(TARGETS), TargetIndex(0)).unwrap();
     let table = kernel.table();
     let model = MonitorModel {
         settings,
@@ -143,10 +124,7 @@ fn monitor_receives_random_frames_as_its_sockets_do() {
             Counter::Pong(fate) => fate as usize,
             Counter::Beat(fate) => Fate::ALL.len() + fate as usize,
         };
-        let told = format!(
-            "{expected:?}, not {action} and {counted:?}: {}",
-            hex(&frame)
-        );
+        let told = format!("{expected:?}, not {action} and {counted:?}: {}", hex(&frame));
         prop_assert!(is_as_expected(expected, action, &counted, place), "{told}");
         if let FrameFate::Limited(fate) = expected {
             let is_limited = self::is_limited(kernel.receive(), &frame, place(fate), counts);

@@ -20,9 +20,7 @@ impl PongReceiver {
         let mut kernel = Kernel::load(sizes(3, 2, 1)).unwrap();
         kernel.set_settings(&settings(2)).unwrap();
         let class = class(1, ProbeKind::default());
-        kernel
-            .set_classes(&[ProbePolicy::default(), class])
-            .unwrap();
+        kernel.set_classes(&[ProbePolicy::default(), class]).unwrap();
         let table = kernel.table();
         for (row, (_, host)) in table.rows().iter().zip(ends()) {
             row.assign(Some((host.ip().into(), host.port())), ClassIndex(1));
@@ -137,20 +135,14 @@ fn only_echo_replies_to_this_monitor_are_consumed() {
         let request = frame(&right.packet().message().unwrap()).echo(false);
         strangers.extend([
             ("a request", request.bytes()),
-            (
-                "a wrong tag",
-                changed(&right, |frame| frame.payload[20] ^= 1),
-            ),
+            ("a wrong tag", changed(&right, |frame| frame.payload[20] ^= 1)),
             ("another code", {
                 let mut bytes = right.bytes();
                 let code = bytes.len() - 64 - 8 + 1;
                 bytes[code] = 1;
                 bytes
             }),
-            (
-                "another identifier",
-                changed(&right, |frame| frame.destination.set_port(1)),
-            ),
+            ("another identifier", changed(&right, |frame| frame.destination.set_port(1))),
         ]);
         for (what, bytes) in strangers {
             assert_eq!(monitor.run(&bytes), XDP_PASS, "{what}: {bytes:02x?}");
@@ -160,12 +152,9 @@ fn only_echo_replies_to_this_monitor_are_consumed() {
         assert_eq!((row.received(), monitor.fates()), before);
         // What answers pings of another kind is forged.
         let pong = frame(&pong(target, row.sent(), 0));
-        assert_limited(
-            monitor.kernel.receive(),
-            &pong.bytes(),
-            Fate::Forged as usize,
-            || monitor.fates(),
-        );
+        assert_limited(monitor.kernel.receive(), &pong.bytes(), Fate::Forged as usize, || {
+            monitor.fates()
+        });
         assert_eq!(row.answer(row.sent()), PingAnswer::None);
     }
 }
@@ -236,11 +225,7 @@ fn clock_is_known_only_from_pongs_with_times() {
         let row = monitor.row(target);
         let clock = &monitor.table.clocks()[target];
         let (first, second) = (row.open(), row.open());
-        let told = |received, sent, seq| Message {
-            received,
-            sent,
-            ..pong(target, seq, 1_000_000)
-        };
+        let told = |received, sent, seq| Message { received, sent, ..pong(target, seq, 1_000_000) };
         let wall = 1_790_000_000_000_000_000;
         for (seq, times, expected) in [
             (second, (wall, wall + 400_000), Some(second)),
@@ -306,20 +291,14 @@ fn pong_of_another_host_does_not_count() {
     let (row, check) = (monitor.row(1), &monitor.table.hosts()[1]);
     check.set_expected(7);
     for (session, counts) in [(8, true), (7, true), (8, false), (0, true), (7, true)] {
-        let message = Message {
-            session,
-            ..pong(1, row.open(), 0)
-        };
+        let message = Message { session, ..pong(1, row.open(), 0) };
         monitor.run(&frame(&message).bytes());
         assert_eq!(row.answer(message.seq) != PingAnswer::None, counts);
         assert_eq!(check.is_replaced(), !counts);
     }
     check.refuse_only(Some(8));
     for (session, counts) in [(9, true), (8, false)] {
-        let message = Message {
-            session,
-            ..pong(1, row.open(), 0)
-        };
+        let message = Message { session, ..pong(1, row.open(), 0) };
         monitor.run(&frame(&message).bytes());
         assert_eq!(row.answer(message.seq) != PingAnswer::None, counts);
         assert_eq!(check.other_name(), Some(session));
@@ -357,14 +336,8 @@ fn wrong(target: usize, seq: u32) -> Vec<(Fate, Vec<u8>)> {
     };
     let mut wrong = vec![
         (Fate::Forged, flipped.bytes()),
-        (
-            Fate::Forged,
-            TestFrame::new(good.source, good.destination, &other_key).bytes(),
-        ),
-        (
-            Fate::Forged,
-            from((ends()[target].0.ip(), good.source.port()).into()),
-        ),
+        (Fate::Forged, TestFrame::new(good.source, good.destination, &other_key).bytes()),
+        (Fate::Forged, from((ends()[target].0.ip(), good.source.port()).into())),
         (Fate::Forged, from((good.source.ip(), 1).into())),
         (Fate::Malformed, other(&|message| message.kind = Kind::Ping)),
         (Fate::Malformed, other(&|message| message.kind = Kind::Beat)),
@@ -384,9 +357,7 @@ fn flood_is_dropped_and_counted_except_for_a_few() {
         let row = monitor.row(target);
         let seq = row.open();
         for (fate, bytes) in wrong(target, seq) {
-            assert_limited(monitor.kernel.receive(), &bytes, fate as usize, || {
-                monitor.fates()
-            });
+            assert_limited(monitor.kernel.receive(), &bytes, fate as usize, || monitor.fates());
         }
         // It hides no pong.
         assert_eq!(row.received(), 0);
@@ -403,10 +374,7 @@ fn forwarded_packets_to_the_same_port_number_pass() {
     let elsewhere = ["198.18.9.1/32", "fd00::9/128"].map(|network| network.parse().unwrap());
     monitor.kernel.set_addresses(elsewhere.into_iter()).unwrap();
     for target in 0..2 {
-        let for_another_monitor = frame(&Message {
-            epoch: 1,
-            ..pong(target, 1, 0)
-        });
+        let for_another_monitor = frame(&Message { epoch: 1, ..pong(target, 1, 0) });
         let mut frames = malformed(&for_another_monitor);
         frames.push(("another monitor's pong", for_another_monitor.bytes()));
         for (what, bytes) in frames {
@@ -457,11 +425,7 @@ fn pongs_of_groups_without_a_histogram_pass() {
     assert_eq!(set_group(PAGE_GROUPS), (XDP_PASS, 1));
     let count = |monitor: &PongReceiver| {
         let received = monitor.kernel.counters().received();
-        received
-            .rtt
-            .iter()
-            .flat_map(|group| group.buckets)
-            .sum::<u64>()
+        received.rtt.iter().flat_map(|group| group.buckets).sum::<u64>()
     };
     assert_eq!(count(&monitor), 1);
     monitor.kernel.counters().forget_group(1);

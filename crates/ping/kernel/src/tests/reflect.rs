@@ -78,10 +78,7 @@ fn pings_to_other_hosts_pass() {
         host.0.set_addresses(prefixes.into_iter()).unwrap();
         pings.each_ref().map(|ping| host.run(&ping.bytes()).0)
     };
-    assert_eq!(
-        actions(["198.18.0.2/32", "fd00::3/128"]),
-        [XDP_TX, XDP_PASS]
-    );
+    assert_eq!(actions(["198.18.0.2/32", "fd00::3/128"]), [XDP_TX, XDP_PASS]);
     assert_eq!(actions(["198.18.0.3/32", "fd00::/64"]), [XDP_PASS, XDP_TX]);
     assert_eq!(actions(["198.18.0.0/15", "fd01::/64"]), [XDP_TX, XDP_PASS]);
 
@@ -113,9 +110,7 @@ fn flood_is_dropped_and_counted_except_for_a_few() {
         wrong.extend(malformed.map(|(_, bytes)| (Reflection::Malformed, bytes)));
     }
     for (fate, bytes) in wrong {
-        assert_limited(host.0.program.as_fd(), &bytes, fate as usize, || {
-            host.0.counts()
-        });
+        assert_limited(host.0.program.as_fd(), &bytes, fate as usize, || host.0.counts());
     }
 }
 
@@ -225,11 +220,7 @@ fn stamp_of_another_length_passes() {
             others.push(("another length", bytes));
         }
         others.push(("to all", changed(&right, |frame| frame.macs[0] = [0xff; 6])));
-        others.extend(
-            with_options(&right)
-                .iter()
-                .map(|frame| ("options", frame.bytes())),
-        );
+        others.extend(with_options(&right).iter().map(|frame| ("options", frame.bytes())));
         for (what, bytes) in others {
             assert_eq!(host.run(&bytes), (XDP_PASS, bytes), "{what}");
         }

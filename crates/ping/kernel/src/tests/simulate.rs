@@ -37,11 +37,7 @@ fn ping_and_answer(
     number: u32,
     seq: u32,
 ) -> [TestFrame; 2] {
-    let port = if probe == ProbeKind::Stamp {
-        STAMP_PORT
-    } else {
-        4862
-    };
+    let port = if probe == ProbeKind::Stamp { STAMP_PORT } else { 4862 };
     let host = SocketAddr::new(host, port);
     let message = Message::ping(number, seq, EPOCH, 1_234);
     let ping = message.encode(&keys()[1]);
@@ -68,10 +64,7 @@ fn ping_and_answer(
 #[ignore = "needs root"]
 fn each_host_answers_according_to_its_part() {
     let mut kernel = SimulateKernel::load().unwrap();
-    let reflector = Reflector {
-        stamp_port: NonZeroU16::new(STAMP_PORT),
-        ..reflector()
-    };
+    let reflector = Reflector { stamp_port: NonZeroU16::new(STAMP_PORT), ..reflector() };
     kernel.set_reflector(&reflector).unwrap();
     let mut expected = [0; Reply::ALL.len()];
     let mut silent_roles = Vec::new();
@@ -89,11 +82,7 @@ fn each_host_answers_according_to_its_part() {
             expected[reply as usize] += 1;
             match reply {
                 Reply::AtOnce => {
-                    assert_eq!(
-                        (action, out),
-                        (XDP_TX, answer.bytes()),
-                        "{probe:?} {number} {seq}"
-                    );
+                    assert_eq!((action, out), (XDP_TX, answer.bytes()), "{probe:?} {number} {seq}");
                 }
                 Reply::Later => assert_eq!((action, out), (XDP_PASS, frame.bytes())),
                 Reply::None => {
@@ -104,12 +93,7 @@ fn each_host_answers_according_to_its_part() {
         }
     }
     assert_eq!(kernel.replies(), expected);
-    for role in [
-        HostRole::Dead,
-        HostRole::Flapping,
-        HostRole::Lossy,
-        HostRole::Outage,
-    ] {
+    for role in [HostRole::Dead, HostRole::Flapping, HostRole::Lossy, HostRole::Outage] {
         assert!(silent_roles.contains(&role), "{role:?}");
     }
 }
@@ -128,18 +112,12 @@ fn packets_to_other_hosts_pass() {
     passes(&kernel, &right.bytes());
 
     kernel.set_reflector(&reflector()).unwrap();
-    let well = Simulation {
-        faulty: [0; 5],
-        ..simulation(first)
-    };
+    let well = Simulation { faulty: [0; 5], ..simulation(first) };
     kernel.set(&well).unwrap();
     let beyond = SocketAddr::new(well.address(HOSTS).ip(), 4862);
     passes(&kernel, &TestFrame::new(monitor, beyond, &ping).bytes());
     let another_port = SocketAddr::new(first.ip(), 4863);
-    passes(
-        &kernel,
-        &TestFrame::new(monitor, another_port, &ping).bytes(),
-    );
+    passes(&kernel, &TestFrame::new(monitor, another_port, &ping).bytes());
     for (_, stranger) in strangers(&right) {
         passes(&kernel, &stranger);
     }

@@ -66,23 +66,14 @@ fn datagram_without_checksum_stays_without() {
 #[ignore = "needs root"]
 fn foreign_packets_leave_unchanged() {
     let mut kernel = kernel();
-    for (right, other) in frames(&ping())
-        .into_iter()
-        .zip([FIRST_PORTS[1], FIRST_PORTS[0]])
-    {
+    for (right, other) in frames(&ping()).into_iter().zip([FIRST_PORTS[1], FIRST_PORTS[0]]) {
         let mut strangers = super::strangers(&right);
         for port in [0, 1, other] {
             let mut frame = right.clone();
             frame.source.set_port(port);
             strangers.push(("another port", frame.bytes()));
         }
-        for message in [
-            Message { epoch: 1, ..ping() },
-            Message {
-                kind: Kind::Pong,
-                ..ping()
-            },
-        ] {
+        for message in [Message { epoch: 1, ..ping() }, Message { kind: Kind::Pong, ..ping() }] {
             let packet = message.encode(&keys()[0]);
             let frame = TestFrame::new(right.source, right.destination, &packet);
             strangers.push(("another message", frame.bytes()));

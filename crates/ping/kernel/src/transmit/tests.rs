@@ -59,23 +59,14 @@ impl PingSender {
         kernel.set_settings(&settings(rows)).unwrap();
         let table = kernel.table();
         let hops = kernel.take_hops().unwrap();
-        let mut sender = Self {
-            kernel,
-            hops,
-            table,
-        };
+        let mut sender = Self { kernel, hops, table };
         sender.ping_by(ProbeKind::Heartprobe);
         sender
     }
 
     /// Sends pings of this kind from now on.
     fn ping_by(&mut self, probe: ProbeKind) {
-        let class = ProbePolicy {
-            timeout_ns: u32::MAX,
-            late_after_ns: u32::MAX,
-            group: 0,
-            probe,
-        };
+        let class = ProbePolicy { timeout_ns: u32::MAX, late_after_ns: u32::MAX, group: 0, probe };
         self.kernel.set_classes(&[class]).unwrap();
     }
 
@@ -87,10 +78,7 @@ impl PingSender {
         let traced = self.kernel.transmitter(Some(CPU)).unwrap();
         traced.bind().unwrap();
         self.kernel.programs = None;
-        Transmitter {
-            _links: Arc::default(),
-            ..traced
-        }
+        Transmitter { _links: Arc::default(), ..traced }
     }
 
     /// Points a row to a target behind a hop.
@@ -196,10 +184,7 @@ fn pings_use_each_port_in_turn_and_other_ports_in_the_next_round() {
         if seq == 6 {
             row.set_round(PORTS.next_round(row.round()));
         }
-        transmitter
-            .batch()
-            .unwrap()
-            .fill(INTERFACE, &[TargetIndex(0)]);
+        transmitter.batch().unwrap().fill(INTERFACE, &[TargetIndex(0)]);
         let (action, out) = run_as_live(transmitter.program.as_fd(), LIVE_MARK, FRAME).unwrap();
         assert_eq!(action, XDP_REDIRECT);
         let udp = out.len() - 64 - 8;
@@ -243,13 +228,7 @@ fn unsupported_target_is_skipped() {
         transmitter.batch().unwrap().fill(INTERFACE, &due);
         let program = transmitter.program.as_fd();
         let (action, _) = run_as_live(program, LIVE_MARK, FRAME).unwrap();
-        let outcome = transmitter
-            .batch()
-            .unwrap()
-            .outcomes(&due)
-            .next()
-            .unwrap()
-            .1;
+        let outcome = transmitter.batch().unwrap().outcomes(&due).next().unwrap().1;
         (action, outcome)
     };
     for (what, target, number, change) in strangers {
@@ -259,11 +238,7 @@ fn unsupported_target_is_skipped() {
         assert_eq!(row.sent(), 0, "{what}");
     }
     monitor.assign(1, host, 1);
-    assert_eq!(
-        make(1),
-        (XDP_REDIRECT, SendResult::Left(1)),
-        "it was right but for that"
-    );
+    assert_eq!(make(1), (XDP_REDIRECT, SendResult::Left(1)), "it was right but for that");
     let program = transmitter.program.as_fd();
     let (action, _) = run_as_live(program, LIVE_MARK, FRAME).unwrap();
     assert_eq!(action, XDP_DROP, "none is due any more");
@@ -301,13 +276,7 @@ impl Pair {
         wait_for("probe0", || is_up("probe0"));
         let transmitter = monitor.kernel.transmitter(cpu).unwrap();
         transmitter.bind().unwrap();
-        Self {
-            transmitter,
-            interface: index_of("probe0").unwrap(),
-            monitor,
-            host,
-            namespace,
-        }
+        Self { transmitter, interface: index_of("probe0").unwrap(), monitor, host, namespace }
     }
 
     /// Runs `test` over such a pair with so many rows, in a namespace of its own. The pump is a CPU's, or free.
@@ -351,11 +320,9 @@ impl Pair {
         targets: &[TargetIndex],
     ) -> (Vec<Departure>, Vec<TargetIndex>, Result<(), TransmitError>) {
         let (mut departures, mut rest) = (Vec::new(), Vec::new());
-        let result = self
-            .transmitter
-            .send(self.interface, targets, &mut rest, |departure| {
-                departures.push(departure);
-            });
+        let result = self.transmitter.send(self.interface, targets, &mut rest, |departure| {
+            departures.push(departure);
+        });
         (departures, rest, result)
     }
 
@@ -369,9 +336,7 @@ impl Pair {
 fn each_target_is_pinged_once() {
     const TARGETS: u32 = 5_000;
     Pair::with(TARGETS + 1, None, |mut pair| {
-        pair.transmitter
-            .test_interface(pair.interface, MAC)
-            .unwrap();
+        pair.transmitter.test_interface(pair.interface, MAC).unwrap();
         pair.assign_fleet(TARGETS);
         let due = (0..TARGETS).map(|i| TargetIndex(i * 7 % TARGETS));
         let mut due: Vec<_> = due.collect();
@@ -384,13 +349,7 @@ fn each_target_is_pinged_once() {
                 let (departures, rest, _) = pair.send(&due);
                 untouched.extend(rest);
                 due.clear();
-                for Departure {
-                    target,
-                    seq,
-                    left: was_sent,
-                    ..
-                } in departures
-                {
+                for Departure { target, seq, left: was_sent, .. } in departures {
                     assert_eq!(seq, round);
                     if was_sent {
                         left.push(target);
@@ -482,10 +441,7 @@ fn interface_that_refuses_frames_gives_a_reason() {
         pair.assign_fleet(10);
         let due: Vec<_> = (0..10).map(TargetIndex).collect();
         let reasons = |pair: &mut Pair| {
-            let trial = pair
-                .transmitter
-                .test_interface(pair.interface, MAC)
-                .unwrap_err();
+            let trial = pair.transmitter.test_interface(pair.interface, MAC).unwrap_err();
             let (departures, rest, result) = pair.send(&due);
             assert_eq!(result.unwrap_err().to_string(), trial.to_string());
             assert!(departures.iter().all(|departure| !departure.left));
@@ -502,24 +458,17 @@ fn interface_that_refuses_frames_gives_a_reason() {
         ip("link set probe0 down");
         assert_eq!(reasons(&mut pair), "it is down");
         ip("link set probe0 up");
-        pair.transmitter
-            .test_interface(pair.interface, MAC)
-            .unwrap();
+        pair.transmitter.test_interface(pair.interface, MAC).unwrap();
         // These are dropped by the driver; all others did not come so far.
         inside(&pair.namespace, || ip("link set probe1 down"));
         assert!(reasons(&mut pair).starts_with("its driver is not ready"));
         inside(&pair.namespace, || ip("link set probe1 up"));
-        pair.transmitter
-            .test_interface(pair.interface, MAC)
-            .unwrap();
+        pair.transmitter.test_interface(pair.interface, MAC).unwrap();
         pair.host = ReflectKernel::load().unwrap();
         let none_there = reasons(&mut pair);
         ip("link del probe0");
         assert_eq!(reasons(&mut pair), "it is gone");
-        let loopback = pair
-            .transmitter
-            .test_interface(InterfaceIndex(1), [0; 6])
-            .unwrap_err();
+        let loopback = pair.transmitter.test_interface(InterfaceIndex(1), [0; 6]).unwrap_err();
         assert!(loopback.to_string().starts_with("its driver cannot send"));
         // Since Linux 6.3 a driver tells beforehand that it would not.
         let told = load::running() >= KernelVersion::new(6, 3, 0);

@@ -26,10 +26,7 @@ impl PartialLinkDown {
         let options = options.const_label("reason", Unfit::LinkDown.name());
         let gauge = IntGauge::with_opts(options.const_label("extent", "partial"))?;
         gauge.set(1);
-        Ok(Self {
-            gauge,
-            probers_with_hidden_targets: Arc::default(),
-        })
+        Ok(Self { gauge, probers_with_hidden_targets: Arc::default() })
     }
 
     pub fn set_hidden_targets(&self, prober: u8, has_any: bool) {

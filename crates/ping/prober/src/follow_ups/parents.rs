@@ -51,10 +51,7 @@ impl Parents<'_> {
     /// Returns the name of the dead target that hides those of this class, if all of their parents are dead or hidden.
     pub(crate) fn dead_parent(&self, class: ClassIndex) -> Option<Arc<str>> {
         let state = |parent| self.parent_state(parent, ParentState::Unknown);
-        let dead = self
-            .context
-            .fleet
-            .target(self.context.fleet.cut_off_by(class, &state)?)?;
+        let dead = self.context.fleet.target(self.context.fleet.cut_off_by(class, &state)?)?;
         Some(self.context.fleet.id_of(dead).target)
     }
 
@@ -135,11 +132,8 @@ impl Parents<'_> {
         if opinion.state == State::Dead {
             return ParentState::Down;
         }
-        let is_silent = if class.pinged {
-            pings.missed > 0
-        } else {
-            opinion.state == State::Critical
-        };
+        let is_silent =
+            if class.pinged { pings.missed > 0 } else { opinion.state == State::Critical };
         let rejects_pings = opinion.state == State::Zombie && pings.state == State::Dead;
         let is_alive = rejects_pings
             || opinion.beats == Some(true)
@@ -151,11 +145,7 @@ impl Parents<'_> {
         if pings.missed >= dead_after {
             return ParentState::Down;
         }
-        if is_silent {
-            if_missed
-        } else {
-            ParentState::Unknown
-        }
+        if is_silent { if_missed } else { ParentState::Unknown }
     }
 }
 

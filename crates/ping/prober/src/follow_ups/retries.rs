@@ -82,10 +82,7 @@ impl Series {
     fn delay(&mut self, urgent_from: Moment, class: &Class) {
         if !std::mem::replace(&mut self.is_delayed, true) {
             let earliest_end = urgent_from + u64::from(self.left) * class.min_retry_spacing();
-            self.end = self
-                .end
-                .saturating_sub(class.retry_rest())
-                .max(earliest_end);
+            self.end = self.end.saturating_sub(class.retry_rest()).max(earliest_end);
             self.next = self.next.max(urgent_from);
         }
     }
@@ -105,12 +102,7 @@ impl Retries {
     pub(crate) fn next_turn(&self, burst: Option<Moment>) -> Option<Moment> {
         let Reverse(series) = self.due.peek()?;
         let wait = series.spacing() / 2;
-        let latest = series.next
-            + if series.is_delayed {
-                wait
-            } else {
-                wait.min(nanos(MAX_WAIT))
-            };
+        let latest = series.next + if series.is_delayed { wait } else { wait.min(nanos(MAX_WAIT)) };
         let burst = burst.filter(|&burst| burst <= latest);
         Some(burst.map_or(series.next + BATCHING, |burst| burst.max(series.next)))
     }
@@ -122,8 +114,7 @@ impl Retries {
 
     /// Takes a trial of a source port from the budget, if retries do not need it.
     pub(crate) fn grant_trial(&mut self, context: &Context, now: Moment) -> bool {
-        self.budget
-            .refill(context.schedule.rate(), context.share.of, now);
+        self.budget.refill(context.schedule.rate(), context.share.of, now);
         !self.are_scarce(now) && self.budget.take(RetryNeed::Spare)
     }
 
@@ -135,15 +126,11 @@ impl Retries {
     }
 
     fn has_live_subnet(&self, row: &Row, since: Moment) -> bool {
-        self.answered
-            .get(&Subnet::of(row))
-            .is_some_and(|&sent| sent > since)
+        self.answered.get(&Subnet::of(row)).is_some_and(|&sent| sent > since)
     }
 
     fn pop_due(&mut self, now: Moment) -> Option<Series> {
-        self.due
-            .peek()
-            .filter(|Reverse(series)| series.next <= now)?;
+        self.due.peek().filter(|Reverse(series)| series.next <= now)?;
         self.due.pop().map(|Reverse(series)| series)
     }
 
@@ -203,10 +190,7 @@ impl Retries {
             }
             match self.advance(context, subnets, series, now) {
                 Some(RetryNeed::Early | RetryNeed::Spare) => early.push(series.target),
-                Some(RetryNeed::Urgent {
-                    has_live_subnet: true,
-                    ..
-                }) => first.push(series.target),
+                Some(RetryNeed::Urgent { has_live_subnet: true, .. }) => first.push(series.target),
                 Some(RetryNeed::Urgent { .. }) => urgent.push(series.target),
                 None => {}
             }
@@ -225,25 +209,15 @@ impl Retries {
     ) -> Option<RetryNeed> {
         let row = context.row(series.target);
         let class = context.class(row);
-        let urgent_from = series
-            .end
-            .saturating_sub(class.urgent_retry_time(series.left.into()));
-        let is_lossy = context
-            .observed
-            .target_states
-            .loss(series.target)
-            .is_lossy();
+        let urgent_from = series.end.saturating_sub(class.urgent_retry_time(series.left.into()));
+        let is_lossy = context.observed.target_states.loss(series.target).is_lossy();
         let recently = now.saturating_sub(nanos(class.timeout + class.interval / 5));
         let has_live_subnet = self.has_live_subnet(row, recently);
         let need = if now < urgent_from && !series.is_delayed {
             RetryNeed::Early
         } else {
             let unused = 1.0 - f64::from(series.sent) / f64::from(series.planned);
-            RetryNeed::Urgent {
-                has_live_subnet,
-                is_lossy,
-                unused,
-            }
+            RetryNeed::Urgent { has_live_subnet, is_lossy, unused }
         };
         let is_granted = self.budget.take(need);
         let waits = is_granted && subnets.is_lossy(row);

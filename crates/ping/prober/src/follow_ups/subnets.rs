@@ -38,10 +38,7 @@ impl Subnet {
             IpAddr::V4(ip) => u64::from(ip.to_bits() >> 8),
             IpAddr::V6(ip) => (ip.to_bits() >> 64) as u64,
         });
-        Self {
-            class: row.class().0,
-            prefix,
-        }
+        Self { class: row.class().0, prefix }
     }
 }
 
@@ -133,12 +130,7 @@ impl LossySubnets {
     ) {
         let row = context.row(target);
         let (subnet, answered) = (Subnet::of(row), row.pong().0);
-        self.held.entry(subnet).or_default().push(Held {
-            target,
-            extra,
-            answered,
-            deadline,
-        });
+        self.held.entry(subnet).or_default().push(Held { target, extra, answered, deadline });
         self.deadlines.push(Reverse((deadline, subnet)));
     }
 
@@ -188,9 +180,7 @@ impl LossySubnets {
     }
 
     pub(crate) fn next_turn(&self) -> Option<Moment> {
-        self.deadlines
-            .peek()
-            .map(|&Reverse((deadline, _))| deadline + BATCHING)
+        self.deadlines.peek().map(|&Reverse((deadline, _))| deadline + BATCHING)
     }
 
     /// Forgets the subnets that are calm again.

@@ -152,10 +152,7 @@ impl Witnesses {
         }
         let sightings = sightings.as_ref()?;
         let testimony = self.reports_on(target);
-        let listed = context
-            .fleet
-            .target(target)
-            .filter(|_| !sightings.is_empty());
+        let listed = context.fleet.target(target).filter(|_| !sightings.is_empty());
         let was_reached = !testimony.names().is_empty();
         testimony.hear_mesh(
             flight.seq,
@@ -296,29 +293,19 @@ impl Witnesses {
         };
         let own = place(target);
         let all = context.fleet.targets.len();
-        let seed = siphash24(
-            &Key::default(),
-            [target.0.into(), round.into(), 0, 0, 0, 0, 0],
-        );
+        let seed = siphash24(&Key::default(), [target.0.into(), round.into(), 0, 0, 0, 0, 0]);
         let begin = seed as usize % all;
         let candidates =
             (0..all.min(CANDIDATES)).map(|step| TargetIndex(((begin + step * STEP) % all) as u32));
         // The CPU loads these rows side by side. All further checks stop at the last witness.
-        let mut candidates: Vec<_> = candidates
-            .map(|index| (place(index) == own, index))
-            .collect();
+        let mut candidates: Vec<_> = candidates.map(|index| (place(index) == own, index)).collect();
         candidates.sort_by_key(|&(is_near, _)| is_near);
         // A host can be in several groups, and is still only one witness.
         let mut chosen = HashSet::new();
-        let witnesses = candidates
-            .into_iter()
-            .map(|(_, index)| index)
-            .filter(|&index| {
-                self.can_witness(context, index, address, now)
-                    && rows[index]
-                        .address()
-                        .is_some_and(|(at, _)| chosen.insert(at.ip()))
-            });
+        let witnesses = candidates.into_iter().map(|(_, index)| index).filter(|&index| {
+            self.can_witness(context, index, address, now)
+                && rows[index].address().is_some_and(|(at, _)| chosen.insert(at.ip()))
+        });
         witnesses.take(count).collect()
     }
 
@@ -391,14 +378,8 @@ impl Witnesses {
             self.first = self.first.wrapping_add(1);
             if request.is_open {
                 context.metrics.count_witness("unanswered");
-                if context
-                    .observed
-                    .target_states
-                    .get(request.witness)
-                    .is_well()
-                {
-                    self.resting
-                        .insert(request.witness, now + PAUSE_AFTER_SILENCE);
+                if context.observed.target_states.get(request.witness).is_well() {
+                    self.resting.insert(request.witness, now + PAUSE_AFTER_SILENCE);
                 }
             }
         }

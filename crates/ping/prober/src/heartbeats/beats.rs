@@ -66,8 +66,7 @@ impl Heartbeats {
             && self.get(service).is_some_and(|known| !known.admits(source))
             && !sessions.relays.contain(source)
         {
-            self.warnings
-                .add(BeatWarning::WrongSource { service, source }, arrival.at);
+            self.warnings.add(BeatWarning::WrongSource { service, source }, arrival.at);
             return (BeatFate::Forged, None);
         }
         let is_query = beat.message().seq == 0;
@@ -209,9 +208,7 @@ impl Heartbeats {
         rows: &[Row],
         sessions: &Sessions,
     ) -> bool {
-        let Some(other) = self
-            .owners
-            .by_alias(beat.identity(), self.known.view(rows, sessions))
+        let Some(other) = self.owners.by_alias(beat.identity(), self.known.view(rows, sessions))
         else {
             return false;
         };
@@ -252,8 +249,7 @@ impl Heartbeats {
         }
         if is_same && !resumes || !known.admits_sender(message, row) {
             let service = number;
-            self.warnings
-                .add(BeatWarning::Stale { service, source }, arrival.at);
+            self.warnings.add(BeatWarning::Stale { service, source }, arrival.at);
             return BeatFate::Stale;
         }
         let is_back = !is_same && known.details.senders.is_retired(message.epoch);
@@ -267,10 +263,7 @@ impl Heartbeats {
             let timeout = known.policy_limits(newest.session).timeout;
             if let Some(sources) = known.record_duplicate(source, timeout, arrival.at) {
                 let service = number;
-                self.warnings.add(
-                    BeatWarning::DuplicateSenders { service, sources },
-                    arrival.at,
-                );
+                self.warnings.add(BeatWarning::DuplicateSenders { service, sources }, arrival.at);
             }
             return BeatFate::Rival;
         }
@@ -291,16 +284,10 @@ impl Heartbeats {
         sessions: &Sessions,
     ) {
         if self.unknown.are_adopted() {
-            self.unknown.report(Adopted {
-                identity: beat.identity(),
-                source,
-            });
+            self.unknown.report(Adopted { identity: beat.identity(), source });
         } else {
             let services = self.known.view(rows, sessions);
-            let knows_host = self
-                .owners
-                .target_of(beat.identity()[0], services)
-                .is_some();
+            let knows_host = self.owners.target_of(beat.identity()[0], services).is_some();
             let warning = BeatWarning::UnknownService { source, knows_host };
             self.warnings.add(warning, now);
         }

@@ -134,10 +134,7 @@ impl Heartbeats {
             };
             let other_row = sessions.row(rows, namesake);
             let (newest, boot) = (other_row.newest_beat(), other_row.boot());
-            let (at, timeout) = (
-                Moment(newest.at),
-                other.policy_limits(newest.session).timeout,
-            );
+            let (at, timeout) = (Moment(newest.at), other.policy_limits(newest.session).timeout);
             let is_restarting = now < other.details.restart.until(newest.seq);
             let is_beating = is_restarting || now < at + timeout;
             // After a planned reboot, pongs carry the new boot before the service has started.
@@ -158,9 +155,6 @@ impl Heartbeats {
         let has_strays = now < known.rare.stray_until
             && (is_unheard || Moment(last.at) <= known.rare.first_stray_expiry);
         let namesakes = self.owners.namesakes(known.name);
-        has_strays
-            || namesakes
-                .filter(|&other| other != number)
-                .any(may_have_its_beats)
+        has_strays || namesakes.filter(|&other| other != number).any(may_have_its_beats)
     }
 }

@@ -101,16 +101,9 @@ mod tests {
 
     /// Returns a fleet whose services are on these of the `HOSTS`.
     fn fleet(hosts: &[usize]) -> Fleet {
-        let policy = SessionPolicy {
-            timeout: 0,
-            interval: 0,
-            critical_after: 2,
-        };
+        let policy = SessionPolicy { timeout: 0, interval: 0, critical_after: 2 };
         let service = |&host: &usize| Some(Service::new(HOSTS[host], "x".into(), [0; 2], policy));
-        Fleet {
-            services: hosts.iter().map(service).collect(),
-            ..Fleet::default()
-        }
+        Fleet { services: hosts.iter().map(service).collect(), ..Fleet::default() }
     }
 
     fn change(hosts: &mut ServiceHosts, services: &[usize]) {

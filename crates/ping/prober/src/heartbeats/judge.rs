@@ -103,36 +103,25 @@ impl Heartbeats {
         let (mut silence, carried) =
             silence(context, (service, known), links.ok(), newest, limits, now);
         silence.restarts = known.details.restart.is_announced_by(newest.seq);
-        let answered = self
-            .hosts
-            .get(target)
-            .map_or(Moment(0), |host| host.answered);
+        let answered = self.hosts.get(target).map_or(Moment(0), |host| host.answered);
         let timeout = parents.fatal_silence(target, answered, silence, limits, now);
         let awaits_first_beat = before == State::Pending && silence.counted < limits.timeout;
         let is_hidden = timeout.is_none() || lacks_address || is_in_doubt && !awaits_first_beat;
-        observed
-            .sessions
-            .set_silence(service, carried.filter(|_| !is_hidden), now);
+        observed.sessions.set_silence(service, carried.filter(|_| !is_hidden), now);
         let (mut after, again) = if has_failed {
             (State::Dead, None)
         } else {
             let outage = silence.outage || is_hidden;
             let timeout = timeout.unwrap_or(limits.timeout);
             judge_polling(
-                if is_in_doubt && is_hidden {
-                    State::Unknown
-                } else {
-                    before
-                },
+                if is_in_doubt && is_hidden { State::Unknown } else { before },
                 Silence { outage, ..silence },
                 SilenceLimits { timeout, ..limits },
                 self.recheck(),
             )
         };
         if is_in_doubt && after == State::Unknown {
-            observed
-                .sessions
-                .set_ambiguous(service, now + DOUBT_REPORTED);
+            observed.sessions.set_ambiguous(service, now + DOUBT_REPORTED);
         }
         if after == State::Dead && self.has_stopped_namesake(service, &observed.sessions) {
             observed.sessions.set_died_with_namesake(service);
@@ -173,13 +162,7 @@ impl Heartbeats {
                 State::Dead if has_failed => Cause::FailureReported(context.service_name(service)),
                 _ => cause_by_beats(context, parents, target, after),
             };
-            Report::Opinion {
-                target,
-                service: Some(service),
-                state: after,
-                cause,
-                at: now,
-            }
+            Report::Opinion { target, service: Some(service), state: after, cause, at: now }
         });
         Some(Judgement {
             host: target,
@@ -224,10 +207,7 @@ fn allowance_for_loss(context: &Context, known: &ServiceSession, limits: Silence
         return 0;
     }
     let interval = Duration::from_nanos(limits.interval);
-    states
-        .loss(known.target)
-        .session_extension(interval)
-        .as_nanos() as u64
+    states.loss(known.target).session_extension(interval).as_nanos() as u64
 }
 
 /// Returns why a service of this target is in a state, if its beats alone decided.
@@ -272,19 +252,11 @@ fn silence(
         None => host.address().is_some_and(|(ip, _)| ip.v4().is_none()),
     };
     let beats = context.ports.beats.filter(|_| needs_socket);
-    let port = beats.map(|beats| Port {
-        is_ipv6,
-        number: beats.get(),
-    });
+    let port = beats.map(|beats| Port { is_ipv6, number: beats.get() });
     let uninterrupted = context.outages.uninterrupted_since(port);
     let receives_since = links_work_since.map(|since| since.max(uninterrupted));
     let last = last_beat.max(known.begun);
-    let stopped = context
-        .observed
-        .long_stop
-        .get()
-        .copied()
-        .unwrap_or_default();
+    let stopped = context.observed.long_stop.get().copied().unwrap_or_default();
     // The limits already contain what earlier terms allowed.
     let first_counted = last.max(known.stricter_since);
     let counts_after = |outage: Option<Moment>| {
@@ -310,17 +282,10 @@ fn silence(
     // A beat may have waited in a socket while its service was configured.
     let age = (last_beat != Moment(0)).then(|| now.since(last));
     let (carried, after) = known.rare.carried;
-    let carried = if after == last_beat {
-        carried
-    } else {
-        CarriedSilence::default()
-    };
+    let carried = if after == last_beat { carried } else { CarriedSilence::default() };
     // A beat from before this machine was started has the time 1.
-    let (counted, carried) = carried.add_to(
-        now.since(last + hidden),
-        age.filter(|_| last_beat > Moment(1)),
-        limits,
-    );
+    let (counted, carried) =
+        carried.add_to(now.since(last + hidden), age.filter(|_| last_beat > Moment(1)), limits);
     let silence = Silence {
         beat: age.map(|age| age.max(counted)),
         counted,
@@ -340,11 +305,7 @@ fn set_health(context: &Context, target: TargetIndex, health: u32, boot: u32) {
     row.set_health(health, boot);
     let target_states = &context.observed.target_states;
     target_states.see_boot(target, boot);
-    let outcome = if class.policy.overload.shows(health) {
-        Outcome::Loaded
-    } else {
-        Outcome::Good
-    };
+    let outcome = if class.policy.overload.shows(health) { Outcome::Loaded } else { Outcome::Good };
     let ping_state = target_states.get(target).after(outcome, class.policy);
     target_states.set(target, ping_state, target_states.opinion(target));
 }

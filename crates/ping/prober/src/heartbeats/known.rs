@@ -38,11 +38,7 @@ impl KnownServices {
         rows: &'a [Row],
         sessions: &'a Sessions,
     ) -> ServicesView<'a> {
-        ServicesView {
-            known: self,
-            rows,
-            sessions,
-        }
+        ServicesView { known: self, rows, sessions }
     }
 }
 

@@ -106,10 +106,7 @@ impl Heartbeats {
         let vlan = vlan_of_beats(outages, known, host, receiver);
         let link = vlan.unwrap_or(receiver);
         let status = |heard| {
-            let path = HostPath {
-                heard,
-                ..HostPath::default()
-            };
+            let path = HostPath { heard, ..HostPath::default() };
             let since = outages.works_since([link], &path);
             since.map_err(|interface| interface.index)
         };

@@ -28,12 +28,7 @@ impl Heartbeats {
                 listed.ok_or(BeatFate::Ok)
             }
             NamesakeMatch::Uncontested(number) => Ok(number),
-            NamesakeMatch::Uncertain {
-                guess,
-                first,
-                is_other_namesake,
-                is_continued,
-            } => {
+            NamesakeMatch::Uncertain { guess, first, is_other_namesake, is_continued } => {
                 // An identity is adopted only once, so the service of this namesake stays unwatched.
                 let is_unadopted = self.unknown.are_adopted();
                 if let Some(known) = self.get(first)

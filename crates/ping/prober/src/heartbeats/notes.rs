@@ -26,17 +26,10 @@ impl Heartbeats {
                     .is_some_and(|known| known.has_address(source) || known.epoch == message.epoch)
             })?
         } else {
-            let beat = Message {
-                sent: identity[1],
-                ..*message
-            };
+            let beat = Message { sent: identity[1], ..*message };
             (self.owners).find(&beat, source, at, self.known.view(rows, sessions))?
         };
         let is_admitted = self.get(service)?.admits(source) || sessions.relays.contain(source);
-        is_admitted.then_some(Report::Note {
-            service,
-            message: *message,
-            at,
-        })
+        is_admitted.then_some(Report::Note { service, message: *message, at })
     }
 }

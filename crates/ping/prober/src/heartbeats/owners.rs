@@ -93,9 +93,7 @@ impl BeatOwners {
     /// Returns the services whose alias has this host identity.
     pub(super) fn aliases_of(&self, host: u64, services: ServicesView<'_>) -> Vec<ServiceIndex> {
         let candidates = self.aliases.of_host(host);
-        candidates
-            .filter(|&number| services.row(number).identity()[0] == host)
-            .collect()
+        candidates.filter(|&number| services.row(number).identity()[0] == host).collect()
     }
 
     /// Returns the target that has services under this host's identity.
@@ -211,11 +209,8 @@ impl BeatOwners {
     pub(super) fn move_service(&mut self, number: ServiceIndex, services: ServicesView<'_>) {
         self.drop_alias(number, services);
         self.addresses.remove(number);
-        if let Some(&ServiceSession {
-            address: Some(ip),
-            name: [_, service],
-            ..
-        }) = services.get(number)
+        if let Some(&ServiceSession { address: Some(ip), name: [_, service], .. }) =
+            services.get(number)
         {
             for other in self.at(ip, service, services).collect::<Vec<_>>() {
                 self.drop_alias(other, services);
@@ -274,11 +269,8 @@ impl BeatOwners {
     /// Returns the name of an index, a hash and a service for each entry.
     #[cfg(test)]
     pub(super) fn entries(&self) -> impl Iterator<Item = (&'static str, u32, ServiceIndex)> {
-        let indexes = [
-            ("name", &self.names.0),
-            ("alias", &self.aliases.0),
-            ("address", &self.addresses),
-        ];
+        let indexes =
+            [("name", &self.names.0), ("alias", &self.aliases.0), ("address", &self.addresses)];
         indexes.into_iter().flat_map(|(name, index)| {
             (index.iter()).map(move |(service, hash)| (name, hash, service))
         })

@@ -174,13 +174,7 @@ impl ServiceSession {
     /// Loads it into the CPU's cache.
     #[inline]
     pub(super) fn prefetch(&self) {
-        black_box((
-            self.arrival.is_some(),
-            self.name[0],
-            self.begun,
-            self.next_check,
-            self.slow,
-        ));
+        black_box((self.arrival.is_some(), self.name[0], self.begun, self.next_check, self.slow));
     }
 
     /// Returns whether the service's own sender may have this address.
@@ -197,18 +191,12 @@ impl ServiceSession {
     /// Returns whether the service's host has this address.
     pub(super) fn has_address(&self, source: IpAddr) -> bool {
         self.address == Some(source)
-            || self
-                .rare
-                .sources
-                .addresses
-                .as_ref()
-                .is_some_and(|all| all.contains(&source))
+            || self.rare.sources.addresses.as_ref().is_some_and(|all| all.contains(&source))
     }
 
     /// Returns whether the last beat at a socket came from an address of the service's host.
     pub(super) fn sends_from_own_address(&self) -> bool {
-        self.arrival
-            .is_some_and(|last| self.has_address(last.source))
+        self.arrival.is_some_and(|last| self.has_address(last.source))
     }
 
     /// Returns the service's claim, if its host has a namesake.
@@ -238,10 +226,7 @@ impl ServiceSession {
     pub(super) fn ack_permit(&self, row: &Row) -> AckPermit {
         let limits = self.policy_limits(row.newest_beat().session);
         let millis = |time: u64| u32::try_from(time / 1_000_000).unwrap_or(0);
-        AckPermit {
-            interval: millis(limits.interval),
-            timeout: millis(limits.timeout),
-        }
+        AckPermit { interval: millis(limits.interval), timeout: millis(limits.timeout) }
     }
 
     /// Returns the limits for a sender that asks for a session timeout of `asked` ms.
@@ -347,12 +332,7 @@ impl ServiceSession {
         now: Moment,
     ) -> Option<[IpAddr; 2]> {
         let duplicate = self.rare.edit().duplicate.get_or_insert_with(|| {
-            Box::new(DuplicateSender {
-                source,
-                since: now,
-                last: now,
-                reported: false,
-            })
+            Box::new(DuplicateSender { source, since: now, last: now, reported: false })
         });
         (duplicate.source, duplicate.last) = (source, now);
         duplicate.reported |= now.since(duplicate.since) >= timeout;
@@ -456,11 +436,7 @@ impl ServiceSession {
         if self.epoch == 0 {
             return 0;
         }
-        let sent = row
-            .newest_beat()
-            .seq
-            .wrapping_sub(self.first_seq)
-            .wrapping_add(1);
+        let sent = row.newest_beat().seq.wrapping_sub(self.first_seq).wrapping_add(1);
         let came = row.received().wrapping_sub(self.beats_before);
         let missing = sent.saturating_sub(came).saturating_sub(may_arrive);
         self.lost_before.saturating_add(missing)

@@ -123,8 +123,7 @@ impl Sweep {
         expectation: Expectation,
     ) -> Expectation {
         let missing = (service.get() + 1).saturating_sub(self.expected.len());
-        self.expected
-            .extend(iter::repeat_n(Expectation::Nothing, missing));
+        self.expected.extend(iter::repeat_n(Expectation::Nothing, missing));
         let previous = std::mem::replace(&mut self.expected[service.get()], expectation);
         let count = |of| u64::from(matches!(of, Expectation::Recovery { .. }));
         self.silent = self.silent + count(expectation) - count(previous);
@@ -134,10 +133,7 @@ impl Sweep {
     /// Returns whether a service is up, and has no timer.
     #[inline]
     pub(super) fn is_regular(&self, service: ServiceIndex) -> bool {
-        matches!(
-            self.expected.get(service.get()),
-            Some(Expectation::Regular(_))
-        )
+        matches!(self.expected.get(service.get()), Some(Expectation::Regular(_)))
     }
 
     /// Reads the rows that are due at `now`, and returns the services that must be judged.

@@ -71,13 +71,7 @@ impl BeatWorld {
     fn set(&mut self, number: u32, service: Option<&Service>) {
         let host = |target: TargetIndex| Some(IpAddr::from([192, 0, 2, target.0 as u8]));
         let service = service.map(|service| (service, host(service.target), ClassIndex(0)));
-        self.services.set(
-            ServiceIndex(number),
-            service,
-            Moment(0),
-            &self.rows,
-            &self.sessions,
-        );
+        self.services.set(ServiceIndex(number), service, Moment(0), &self.rows, &self.sessions);
     }
 
     /// Hears a beat from an address that ends so, at its sender's time.
@@ -101,8 +95,7 @@ impl BeatWorld {
             at,
             key: None,
         };
-        self.services
-            .receive(&beat, arrival, &self.rows, &self.sessions)
+        self.services.receive(&beat, arrival, &self.rows, &self.sessions)
     }
 
     fn row(&self, number: u32) -> &Row {
@@ -115,20 +108,13 @@ fn service(target: u32, identity: [u64; 2]) -> Service {
         TargetIndex(target),
         "x".into(),
         identity,
-        SessionPolicy {
-            timeout: 0,
-            interval: 0,
-            critical_after: 2,
-        },
+        SessionPolicy { timeout: 0, interval: 0, critical_after: 2 },
     )
 }
 
 /// Returns a beat of a sender of boot 7, number `seq`, sent at that second.
 fn beat([host, service]: [u64; 2], epoch: u32, seq: u32, second: u64) -> Message {
-    Message {
-        boot: 7,
-        ..Message::beat(host, service, seq, epoch, second * SECOND)
-    }
+    Message { boot: 7, ..Message::beat(host, service, seq, epoch, second * SECOND) }
 }
 
 #[test]
@@ -147,25 +133,16 @@ fn first_beat_opens_a_session() {
 #[test]
 fn changed_timeout_is_applied_at_once() {
     let mut world = BeatWorld::new();
-    let asks = |seq, session| Message {
-        session,
-        ..beat(NAMES[0], 9, seq, u64::from(seq))
-    };
-    for (seq, session, opened) in [
-        (1, 3_600_000, true),
-        (2, 3_600_000, false),
-        (3, 3_000, true),
-        (4, 3_000, false),
-    ] {
+    let asks = |seq, session| Message { session, ..beat(NAMES[0], 9, seq, u64::from(seq)) };
+    for (seq, session, opened) in
+        [(1, 3_600_000, true), (2, 3_600_000, false), (3, 3_000, true), (4, 3_000, false)]
+    {
         assert_eq!(world.receive(asks(seq, session), 9), BeatFate::Ok);
         let looks = std::mem::take(&mut world.services.opened);
         assert_eq!(!looks.is_empty(), opened, "beat {seq}");
         assert_eq!(world.row(0).newest_beat().session, session);
     }
-    assert_eq!(
-        (world.sessions.lost(FIRST), world.sessions.restarts(FIRST)),
-        (0, 0)
-    );
+    assert_eq!((world.sessions.lost(FIRST), world.sessions.restarts(FIRST)), (0, 0));
 }
 
 #[test]
@@ -185,11 +162,7 @@ fn restart_is_counted_once_and_makes_earlier_beats_stale() {
 
     world.row(0).close_session();
     for beat in [old[0], old[1], beat(NAMES[0], 5, 1, 3)] {
-        assert_eq!(
-            world.receive(beat, 9),
-            BeatFate::Stale,
-            "the dead are not revived"
-        );
+        assert_eq!(world.receive(beat, 9), BeatFate::Stale, "the dead are not revived");
     }
     assert_eq!(world.receive(beat(NAMES[0], 5, 2, 9), 9), BeatFate::Ok);
     assert_eq!(world.sessions.restarts(FIRST), 1, "it only was silent");
@@ -205,11 +178,7 @@ fn reported_failure_lasts_until_the_next_good_beat() {
     world.services.opened.clear();
     for seq in [3, 4] {
         assert_eq!(world.receive(failed(seq), 9), BeatFate::Ok);
-        assert_eq!(
-            std::mem::take(&mut world.services.opened),
-            [ServiceIndex(0)],
-            "at once"
-        );
+        assert_eq!(std::mem::take(&mut world.services.opened), [ServiceIndex(0)], "at once");
         assert!(has_failed(&world));
         // As the prober does with the dead.
         world.row(0).close_session();
@@ -221,10 +190,7 @@ fn reported_failure_lasts_until_the_next_good_beat() {
     }
     world.services.opened.clear();
     assert_eq!(world.receive(good(5), 9), BeatFate::Ok);
-    assert_eq!(
-        std::mem::take(&mut world.services.opened),
-        [ServiceIndex(0)]
-    );
+    assert_eq!(std::mem::take(&mut world.services.opened), [ServiceIndex(0)]);
     assert!(!has_failed(&world));
     assert_eq!(world.receive(failed(4), 9), BeatFate::Duplicate, "a replay");
     assert!(!has_failed(&world));
@@ -248,22 +214,14 @@ fn restart_announced_by_another_sender_keeps_the_session() {
     };
     world.receive(beat(NAMES[0], 9, 1, 1), 9);
     let recorded = beat(NAMES[0], 4, 1, 0).with_restart(60_000);
-    assert_eq!(
-        world.receive(recorded, 9),
-        BeatFate::Stale,
-        "of an earlier restart"
-    );
+    assert_eq!(world.receive(recorded, 9), BeatFate::Stale, "of an earlier restart");
     assert_eq!(until(&world, 1), 0);
     let bye = beat(NAMES[0], 5, 1, 2).with_restart(60_000);
     assert_eq!(world.receive(bye, 9), BeatFate::Ok);
     assert_eq!(until(&world, 1), 62);
     assert_eq!(world.receive(bye, 9), BeatFate::Stale, "a replay");
     assert_eq!(world.receive(beat(NAMES[0], 9, 2, 3), 9), BeatFate::Ok);
-    assert_eq!(
-        until(&world, 2),
-        62,
-        "the service goes on until it is stopped"
-    );
+    assert_eq!(until(&world, 2), 62, "the service goes on until it is stopped");
     assert_eq!(world.sessions.restarts(FIRST), 0);
 
     // The restarted service is another sender.
@@ -272,10 +230,7 @@ fn restart_announced_by_another_sender_keeps_the_session() {
     let own = beat(NAMES[0], 6, 2, 10).with_restart(60_000);
     assert_eq!(world.receive(own, 9), BeatFate::Ok);
     assert_eq!((until(&world, 2), until(&world, 3)), (70, 0));
-    let late = Message {
-        time: 30 * SECOND,
-        ..own
-    };
+    let late = Message { time: 30 * SECOND, ..own };
     assert_eq!(world.receive(late, 9), BeatFate::Duplicate);
     assert_eq!(until(&world, 2), 70, "a replay does not make it longer");
 }
@@ -285,24 +240,14 @@ fn ack_has_the_session_timeout_or_says_who_judges() {
     let mut world = BeatWorld::new();
     let (_, ack) = world.answer(beat(NAMES[0], 9, 1, 1).with_details(), 9);
     let ack = ack.unwrap();
-    assert_eq!(
-        (ack.kind, ack.target, ack.session),
-        (Kind::Ack, 5_000, 15_000)
-    );
+    assert_eq!((ack.kind, ack.target, ack.session), (Kind::Ack, 5_000, 15_000));
 
-    let elsewhere = Target {
-        name: Name::Dns("elsewhere".into()),
-        ..Target::default()
-    };
+    let elsewhere = Target { name: Name::Dns("elsewhere".into()), ..Target::default() };
     let fleet = Fleet::of_group("g", vec![Some(elsewhere)]);
     let nobody = Arc::new(TargetShare {
         by_group: [].into(),
         member: 1,
-        by: [Assignment {
-            observers: 1,
-            members: [member(99, 1)].into(),
-        }]
-        .into(),
+        by: [Assignment { observers: 1, members: [member(99, 1)].into() }].into(),
     });
     world.services.owners.part = Arc::new(fleet).take_part(nobody, &mut Vec::new()).part;
     let other = beat([identity("elsewhere"), 1], 9, 1, 1).with_details();
@@ -318,11 +263,7 @@ fn gaps_count_as_lost_beats_across_silence_and_restarts() {
         world.services.get(FIRST).unwrap().missing(row, 0)
     };
     world.receive(beat(NAMES[0], 9, 10, 1), 9);
-    assert_eq!(
-        lost(&mut world),
-        0,
-        "what was before is not this monitor's to tell"
-    );
+    assert_eq!(lost(&mut world), 0, "what was before is not this monitor's to tell");
     world.receive(beat(NAMES[0], 9, 13, 2), 9);
     assert_eq!(lost(&mut world), 2);
     let known = world.services.get(FIRST).unwrap();
@@ -375,10 +316,7 @@ fn renamed_host_keeps_its_session() {
     assert_eq!(world.row(2).identity(), new);
     assert_eq!(world.receive(beat(NAMES[2], 9, 3, 3), 1), BeatFate::Ok);
     assert_eq!(
-        (
-            world.sessions.restarts(ServiceIndex(2)),
-            world.sessions.lost(ServiceIndex(2))
-        ),
+        (world.sessions.restarts(ServiceIndex(2)), world.sessions.lost(ServiceIndex(2))),
         (0, 0)
     );
 }
@@ -386,16 +324,9 @@ fn renamed_host_keeps_its_session() {
 #[test]
 fn first_of_two_senders_counts_and_the_end_of_each_is_noticed() {
     let mut world = BeatWorld::new();
-    let of = |boot, epoch, seq, second| Message {
-        boot,
-        ..beat(NAMES[0], epoch, seq, second)
-    };
+    let of = |boot, epoch, seq, second| Message { boot, ..beat(NAMES[0], epoch, seq, second) };
     world.receive(of(1, 5, 1, 101), 201);
-    assert_eq!(
-        world.receive(of(2, 6, 1, 102), 202),
-        BeatFate::Ok,
-        "it may have followed"
-    );
+    assert_eq!(world.receive(of(2, 6, 1, 102), 202), BeatFate::Ok, "it may have followed");
     for second in 103..140 {
         let seq = second as u32 - 100;
         assert_eq!(world.receive(of(1, 5, seq - 1, second), 201), BeatFate::Ok);
@@ -403,15 +334,9 @@ fn first_of_two_senders_counts_and_the_end_of_each_is_noticed() {
         assert_eq!(fate, BeatFate::Rival);
         assert_eq!(answer.map(|answer| answer.kind), Some(Kind::Refusal));
     }
-    assert_eq!(
-        (world.sessions.restarts(FIRST), world.sessions.lost(FIRST)),
-        (1, 0)
-    );
+    assert_eq!((world.sessions.restarts(FIRST), world.sessions.lost(FIRST)), (1, 0));
     let sources = [201, 202].map(|last| IpAddr::from([192, 0, 2, last]));
-    let duplicates = BeatWarning::DuplicateSenders {
-        service: FIRST,
-        sources,
-    };
+    let duplicates = BeatWarning::DuplicateSenders { service: FIRST, sources };
     assert_eq!(world.services.warnings.unreported(), [duplicates]);
 
     let row = world.sessions.row(&world.rows, FIRST);
@@ -425,10 +350,7 @@ fn first_of_two_senders_counts_and_the_end_of_each_is_noticed() {
     assert_eq!(services.warnings.unreported().len(), 1);
     watch(services, 155);
     let source = IpAddr::from([192, 0, 2, 202]);
-    let ended = BeatWarning::DuplicateEnded {
-        service: FIRST,
-        source,
-    };
+    let ended = BeatWarning::DuplicateEnded { service: FIRST, source };
     assert_eq!(services.warnings.unreported()[1..], [ended]);
 
     // The one that was heard ends: its service is dead until the other one's next beat.
@@ -436,10 +358,7 @@ fn first_of_two_senders_counts_and_the_end_of_each_is_noticed() {
     assert_eq!(world.receive(of(2, 6, 41, 160), 202), BeatFate::Ok);
     let counted = of(2, 6, 1, 102);
     assert_eq!(world.receive(counted, 202), BeatFate::Duplicate);
-    assert_eq!(
-        (world.sessions.restarts(FIRST), world.sessions.lost(FIRST)),
-        (1, 0)
-    );
+    assert_eq!((world.sessions.restarts(FIRST), world.sessions.lost(FIRST)), (1, 0));
     // What was refused is not believed when it is replayed.
     world.row(0).close_session();
     assert_eq!(world.receive(of(1, 5, 38, 139), 201), BeatFate::Stale);
@@ -466,9 +385,7 @@ fn restored_machine_is_accepted_and_its_recorded_beats_are_not() {
     let beat = snapshot.next(Moment(101 * SECOND), metrics);
     let (fate, answer) = world.answer(beat, 9);
     assert_eq!(fate, BeatFate::Stale);
-    snapshot
-        .answer(&answer.unwrap(), Moment(101 * SECOND))
-        .unwrap();
+    snapshot.answer(&answer.unwrap(), Moment(101 * SECOND)).unwrap();
     let beat = snapshot.next(Moment(102 * SECOND), metrics);
     assert_eq!(world.receive(beat, 9), BeatFate::Ok);
     world.row(0).close_session();
@@ -497,21 +414,14 @@ fn query_is_answered_and_changes_nothing() {
     assert_eq!(unknown.kind, Kind::Refusal);
     assert_eq!(unknown.target, BeatFate::Stranger as u32);
     let plain = beat([1, 1], 9, 1, 1).with_ack(true);
-    assert_eq!(
-        world.answer(plain, 5),
-        (BeatFate::Stranger, None),
-        "as ever"
-    );
+    assert_eq!(world.answer(plain, 5), (BeatFate::Stranger, None), "as ever");
 }
 
 #[test]
 fn late_beats_are_not_lost() {
     let mut world = BeatWorld::new();
     let mut lost = |seq: u32, at: u64| {
-        let message = Message {
-            time: at,
-            ..beat(NAMES[0], 9, seq, 0)
-        };
+        let message = Message { time: at, ..beat(NAMES[0], 9, seq, 0) };
         if seq != 0 {
             assert_eq!(world.receive(message, 9), BeatFate::Ok);
         }
@@ -536,20 +446,13 @@ fn removed_service_is_unknown_and_its_number_starts_anew() {
     world.receive(beat(NAMES[0], 9, 1, 1), 9);
     world.receive(beat(NAMES[0], 8, 1, 2), 9);
     world.set(0, None);
-    assert_eq!(
-        world.receive(beat(NAMES[0], 8, 2, 3), 9),
-        BeatFate::Stranger
-    );
+    assert_eq!(world.receive(beat(NAMES[0], 8, 2, 3), 9), BeatFate::Stranger);
     assert_eq!(world.sessions.restarts(FIRST), 0);
     world.set(0, Some(&service(1, [11, 3])));
     assert_eq!(world.row(0).received(), 0);
     assert_eq!(world.receive(beat([11, 3], 3, 1, 4), 9), BeatFate::Ok);
     world.set(1, Some(&service(0, NAMES[1])));
-    assert_eq!(
-        world.receive(beat(NAMES[1], 3, 1, 4), 9),
-        BeatFate::Ok,
-        "who stays, stays"
-    );
+    assert_eq!(world.receive(beat(NAMES[1], 3, 1, 4), 9), BeatFate::Ok, "who stays, stays");
 }
 
 #[test]

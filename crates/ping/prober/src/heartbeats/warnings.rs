@@ -22,31 +22,15 @@ pub(super) enum BeatWarning {
         knows_host: bool,
     },
     /// They do not come from the address that `beats_from: target` requires.
-    WrongSource {
-        service: ServiceIndex,
-        source: IpAddr,
-    },
+    WrongSource { service: ServiceIndex, source: IpAddr },
     /// They are older than earlier beats.
-    Stale {
-        service: ServiceIndex,
-        source: IpAddr,
-    },
+    Stale { service: ServiceIndex, source: IpAddr },
     /// Two senders beat at the same time.
-    DuplicateSenders {
-        service: ServiceIndex,
-        sources: [IpAddr; 2],
-    },
+    DuplicateSenders { service: ServiceIndex, sources: [IpAddr; 2] },
     /// One of two senders has ended.
-    DuplicateEnded {
-        service: ServiceIndex,
-        source: IpAddr,
-    },
+    DuplicateEnded { service: ServiceIndex, source: IpAddr },
     /// They come less often than they should, and none is lost.
-    Slow {
-        service: ServiceIndex,
-        interval: u64,
-        expected: u64,
-    },
+    Slow { service: ServiceIndex, interval: u64, expected: u64 },
 }
 
 /// New warnings, and what was logged recently.
@@ -86,18 +70,11 @@ impl BeatWarning {
     fn explain(&self, fleet: &Fleet) -> String {
         let name = |service: ServiceIndex| {
             let service = fleet.service(service)?;
-            Some(format!(
-                "{} {}",
-                fleet.host_of(service)?.host(),
-                service.name
-            ))
+            Some(format!("{} {}", fleet.host_of(service)?.host(), service.name))
         };
         let name = |service| name(service).unwrap_or_else(|| "a service".into());
         match *self {
-            Self::UnknownService {
-                source,
-                knows_host: true,
-            } => format!(
+            Self::UnknownService { source, knows_host: true } => format!(
                 "beats from {source} are for a service that is not configured for their host: add it to the services of \
                  its group, or stop it there"
             ),
@@ -116,10 +93,7 @@ impl BeatWarning {
                  them. A sender that asks for acks recovers by itself, others after a reboot",
                 name(service)
             ),
-            Self::DuplicateSenders {
-                service,
-                sources: [heard, refused],
-            } => format!(
+            Self::DuplicateSenders { service, sources: [heard, refused] } => format!(
                 "{}: two senders use this name, {heard} and {refused}, and the latter is ignored: if one is a clone, give it its own \
                  name",
                 name(service)
@@ -128,11 +102,7 @@ impl BeatWarning {
                 "{}: of two senders with this name, the one at {source} has ended",
                 name(service)
             ),
-            Self::Slow {
-                service,
-                interval,
-                expected,
-            } => {
+            Self::Slow { service, interval, expected } => {
                 let show = |nanos: u64| show(Duration::from_millis(nanos / 1_000_000));
                 format!(
                     "{}: its beats arrive every {}, but are expected every {}: send them more often, or raise its session_timeout",
@@ -153,10 +123,7 @@ mod tests {
     fn each_kind_is_logged_once_a_minute() {
         let mut warnings = BeatWarnings::default();
         let source = IpAddr::from([192, 0, 2, 1]);
-        let stale = |service| BeatWarning::Stale {
-            service: ServiceIndex(service),
-            source,
-        };
+        let stale = |service| BeatWarning::Stale { service: ServiceIndex(service), source };
         warnings.add(stale(1), Moment(5));
         warnings.add(stale(2), Moment(6));
         let slow = BeatWarning::Slow {
@@ -169,9 +136,6 @@ mod tests {
         warnings.log(&Fleet::default());
         assert!(warnings.new.is_empty());
         let said = slow.explain(&Fleet::default());
-        assert!(
-            said.contains("every 5s, but are expected every 2s"),
-            "{said}"
-        );
+        assert!(said.contains("every 5s, but are expected every 2s"), "{said}");
     }
 }

@@ -32,13 +32,7 @@ impl Prober {
 
     /// Judges a connection like a ping. One that failed is missed, and shows that the host lives.
     fn end_connection(&mut self, ended: EndedConnection, now: Moment) {
-        let EndedConnection {
-            target,
-            seq,
-            at,
-            result,
-            redirected_to,
-        } = ended;
+        let EndedConnection { target, seq, at, result, redirected_to } = ended;
         let sent_for = self.pings.extra_connections.remove(&(target, seq));
         let sent_for = sent_for.unwrap_or(PingReason::Schedule);
         let flight = sent_for.flight(target, seq, at);
@@ -69,21 +63,12 @@ impl Prober {
             ConnectionResult::Failed(failure) => (Some(RejectionReason::Port), host, Some(failure)),
         };
         if let Some(failure) = failure {
-            let failed = FailedProbe {
-                failure,
-                redirected_to,
-            };
+            let failed = FailedProbe { failure, redirected_to };
             observed.connections.set_failure(target, failed);
         }
         if let Some(reason) = reason {
             let proves_life = failure.is_some();
-            let rejected = RejectedPing {
-                target,
-                by,
-                reason,
-                proves_life,
-                failure,
-            };
+            let rejected = RejectedPing { target, by, reason, proves_life, failure };
             // Other failures are not rate-limited, and another target there may ask for another path.
             let shared = self.rejection_key(row).filter(|_| is_icmp_error);
             self.follow_ups.rejections.add(rejected, shared, at);

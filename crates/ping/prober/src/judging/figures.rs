@@ -37,9 +37,7 @@ pub(super) fn record_result(context: &Context, flight: PingInFlight, result: Pin
     }
     let (target, observed) = (flight.target, &context.observed);
     if result != PingResult::Unsent {
-        observed
-            .target_states
-            .count_scheduled(target, result == PingResult::Missed);
+        observed.target_states.count_scheduled(target, result == PingResult::Missed);
     }
     observed.recent_pings.add(target, flight.seq, result);
     if let Some(listener) = observed.ping_listener.get() {
@@ -77,12 +75,7 @@ impl DeferredResults {
         overdue.extend(replies);
         while let Some(reply) = overdue.pop_front_if(|reply| reply.at + COUNT_DELAY <= judged_until)
         {
-            let OverdueReply {
-                target,
-                seq,
-                rtt_ns,
-                ..
-            } = reply;
+            let OverdueReply { target, seq, rtt_ns, .. } = reply;
             let row = &observed.table.rows()[target];
             if context.schedule.has(target)
                 && row.sent().wrapping_sub(seq) < MAX_PINGS_SINCE

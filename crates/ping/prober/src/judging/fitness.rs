@@ -167,13 +167,11 @@ impl Fitness {
 /// Returns whether the monitor can receive nothing from a target; `None` for an unused index.
 fn is_hidden(context: &Context, index: usize) -> Option<bool> {
     let (index, states) = (TargetIndex(index as u32), &context.observed.target_states);
-    Some(
-        if context.fleet.class_of(context.fleet.target(index)?).pinged {
-            states.get(index).is_blind()
-        } else {
-            states.opinion(index).state == State::Unknown
-        },
-    )
+    Some(if context.fleet.class_of(context.fleet.target(index)?).pinged {
+        states.get(index).is_blind()
+    } else {
+        states.opinion(index).state == State::Unknown
+    })
 }
 
 fn are_most_targets_hidden(context: &Context) -> bool {

@@ -25,42 +25,25 @@ impl Prober {
             None => pings.unwrap_or_default(),
             Some(summary) => host::opinion(pings, summary.services, before.state),
         };
-        let rejection = self
-            .follow_ups
-            .rejections
-            .current(target, class.policy.dead_after, now);
+        let rejection = self.follow_ups.rejections.current(target, class.policy.dead_after, now);
         let state = match rejection {
             Some(ping) if state == State::Dead && class.pinged && ping.proves_life => State::Zombie,
             _ => state,
         };
         let beats = summary.as_ref().map(|summary| summary.services.arrive);
         let opinion = Opinion { state, beats };
-        self.context
-            .observed
-            .target_states
-            .set(target, ping_state, opinion);
+        self.context.observed.target_states.set(target, ping_state, opinion);
         let is_new = state != before.state;
         let begins_to_beat = opinion.beats == Some(true) && before.beats != opinion.beats;
         if !is_new && (state != State::Critical || !begins_to_beat) {
             return;
         }
-        let cause = self.cause(
-            target,
-            state,
-            ping_state.missed,
-            &summary.unwrap_or_default(),
-            rejection,
-        );
+        let cause =
+            self.cause(target, state, ping_state.missed, &summary.unwrap_or_default(), rejection);
         let at = now;
         self.reports.push(if is_new {
             let service = None;
-            Report::Opinion {
-                target,
-                service,
-                state,
-                cause,
-                at,
-            }
+            Report::Opinion { target, service, state, cause, at }
         } else {
             Report::Alive { target, cause, at }
         });
@@ -106,8 +89,7 @@ impl Prober {
                 let rtt = Duration::from_nanos(self.context.observed.pong(target).1);
                 let load = class.policy.overload.cause(row.health());
                 let is_late = class.pinged && rtt > class.late_after;
-                load.filter(|_| !is_late)
-                    .unwrap_or(Cause::Late(rtt.as_millis() as u32))
+                load.filter(|_| !is_late).unwrap_or(Cause::Late(rtt.as_millis() as u32))
             }
             State::Critical | State::Dead
                 if missed > 0 && self.context.observed.table.hosts()[target].is_replaced() =>
@@ -137,9 +119,7 @@ impl Prober {
                 Cause::PortClosed
             }
             State::Zombie => {
-                let silent = summary
-                    .silent
-                    .map(|silent| self.context.service_name(silent));
+                let silent = summary.silent.map(|silent| self.context.service_name(silent));
                 Cause::ServiceSilent(silent.unwrap_or_default())
             }
             State::Unknown if let Some(parent) = self.parents().dead_parent(row.class()) => {

@@ -24,10 +24,7 @@ impl Prober {
     /// That happens only once until a host answers, or repeated pauses would hide its death.
     fn forget_misses(&mut self, pause: Duration, now: Moment) {
         let observed = self.context.observed.clone();
-        for target in observed
-            .target_states
-            .troubled(self.context.fleet.targets.len())
-        {
+        for target in observed.target_states.troubled(self.context.fleet.targets.len()) {
             let class = &self.context.fleet.classes[observed.table.rows()[target].class().get()];
             let before = observed.target_states.get(target);
             let is_long = pause >= class.interval * u32::from(class.policy.critical_after);
@@ -70,10 +67,7 @@ mod tests {
             ProberShare { prober: 0, of: 1 },
             now,
         );
-        let host = Target {
-            address: Some(([192, 0, 2, 1], 4862).into()),
-            ..Target::default()
-        };
+        let host = Target { address: Some(([192, 0, 2, 1], 4862).into()), ..Target::default() };
         let (target, class) = (TargetIndex(0), host.class);
         let fleet = Fleet::of_group("g", vec![Some(host)]).succeed(&prober.context.fleet, &[]);
         let steps = difference(&prober.context.fleet, &fleet);

@@ -39,7 +39,5 @@ pub(crate) fn rival_of(context: &Context, index: TargetIndex) -> Option<u32> {
     let target = context.fleet.target(index)?;
     let hosts = [short_identity(&target.host()), other];
     let shared = context.fleet.shared_addresses();
-    shared
-        .are_rivals(target.address?.ip(), hosts)
-        .then_some(other)
+    shared.are_rivals(target.address?.ip(), hosts).then_some(other)
 }

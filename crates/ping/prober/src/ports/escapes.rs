@@ -56,16 +56,12 @@ struct EarlyEscape {
 
 impl Escapes {
     pub(super) fn new(ports: Ports) -> Self {
-        Self {
-            ports,
-            targets: Vec::new(),
-        }
+        Self { ports, targets: Vec::new() }
     }
 
     fn of(&mut self, target: TargetIndex) -> &mut TargetEscapes {
         if self.targets.len() <= target.get() {
-            self.targets
-                .resize(target.get() + 1, TargetEscapes::default());
+            self.targets.resize(target.get() + 1, TargetEscapes::default());
         }
         &mut self.targets[target.get()]
     }
@@ -91,10 +87,8 @@ impl Escapes {
 
     /// Notes an escape to `round` before any miss.
     pub(super) fn note_early(&mut self, host: Host<'_>, round: u8) {
-        self.of(host.target).early = Some(EarlyEscape {
-            rounds: [host.row.round(), round],
-            is_repeated: false,
-        });
+        self.of(host.target).early =
+            Some(EarlyEscape { rounds: [host.row.round(), round], is_repeated: false });
     }
 
     /// Returns the other round of the last early escape, unless a ping has been missed since.
@@ -143,20 +137,14 @@ fn is_due(missed: u32, paths: u8, class: &Class) -> bool {
     }
     let period = PERIOD.max(PORT_REST / (ports / paths - 1));
     let pings = (nanos(period).div_ceil(nanos(class.interval)) as u32).next_multiple_of(paths);
-    let phase = if is_hurried {
-        dead_after - 1
-    } else {
-        PHASE.next_multiple_of(paths)
-    };
+    let phase = if is_hurried { dead_after - 1 } else { PHASE.next_multiple_of(paths) };
     missed % pings == phase % pings
 }
 
 /// Returns how many source ports the pings to a target use in the first `time` of a silence.
 pub fn ports_used(paths: u8, class: &Class, time: Duration) -> u32 {
     let pings = nanos(time).div_ceil(nanos(class.interval)) as u32;
-    let moves = (1..=pings)
-        .filter(|&missed| is_due(missed, paths, class))
-        .count() as u32;
+    let moves = (1..=pings).filter(|&missed| is_due(missed, paths, class)).count() as u32;
     ((moves + 1) * u32::from(paths.max(1))).min(PORTS.into())
 }
 
@@ -167,14 +155,8 @@ mod tests {
     /// Returns how long after an outage the first ping passes a firewall, whose sessions from the
     /// outage drop all packets until they have been `idle`.
     fn recovery(paths: u8, interval: Duration, outage: Duration, idle: Duration) -> Duration {
-        let ports = Ports {
-            paths,
-            ..Ports::default()
-        };
-        let class = Class {
-            interval,
-            ..Class::default()
-        };
+        let ports = Ports { paths, ..Ports::default() };
+        let class = Class { interval, ..Class::default() };
         let (mut round, mut last_used) = (0, [None; PORTS as usize]);
         for seq in 1..100_000 {
             let now = interval * seq;
@@ -194,16 +176,10 @@ mod tests {
         for interval in [100, 1_000, 5_000].map(Duration::from_millis) {
             for outage in (1..1_000).step_by(7).map(Duration::from_secs) {
                 let usual = recovery(1, interval, outage, Duration::from_mins(1));
-                assert!(
-                    usual <= Duration::from_mins(1),
-                    "{interval:?} {outage:?}: {usual:?}"
-                );
+                assert!(usual <= Duration::from_mins(1), "{interval:?} {outage:?}: {usual:?}");
                 for paths in [1, 4, 16] {
                     let worst = recovery(paths, interval, outage, PORT_REST);
-                    assert!(
-                        worst <= 2 * PORT_REST,
-                        "{paths} {interval:?} {outage:?}: {worst:?}"
-                    );
+                    assert!(worst <= 2 * PORT_REST, "{paths} {interval:?} {outage:?}: {worst:?}");
                 }
             }
         }

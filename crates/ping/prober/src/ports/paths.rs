@@ -39,10 +39,7 @@ impl TargetPaths {
 
 impl Paths {
     pub(super) fn new(count: u8) -> Self {
-        Self {
-            count,
-            targets: Vec::new(),
-        }
+        Self { count, targets: Vec::new() }
     }
 
     pub(super) fn grow(&mut self, targets: usize) {
@@ -66,9 +63,7 @@ impl Paths {
             return (turn, false);
         }
         let earlier = |steps| paths.last_sent.wrapping_sub(steps) & mask;
-        let working = (1..self.count)
-            .map(earlier)
-            .find(|&path| !paths.is_silent(path));
+        let working = (1..self.count).map(earlier).find(|&path| !paths.is_silent(path));
         // The only working path may just have lost a raw frame.
         let best = working.or((unanswered == 1).then_some(paths.last_answered));
         if reason != PingReason::Schedule {

@@ -86,20 +86,13 @@ impl SocketChecks {
         let run = self.runs.entry(target).or_default();
         *run += 1;
         let has_other_loss = loss.pings().count_ones() > *run;
-        if *run
-            < if has_other_loss {
-                LOSSY_EVIDENCE
-            } else {
-                EVIDENCE
-            }
-        {
+        if *run < if has_other_loss { LOSSY_EVIDENCE } else { EVIDENCE } {
             return;
         }
         self.acquit(target);
         self.pinned.insert(target);
-        if let Some((address, _)) = row
-            .address()
-            .filter(|_| self.count == self.fleet_size / BY_CHANCE)
+        if let Some((address, _)) =
+            row.address().filter(|_| self.count == self.fleet_size / BY_CHANCE)
         {
             tracing::info!(
                 address = %address.ip(),

@@ -183,7 +183,5 @@ impl Trials {
 /// is only lossy would otherwise rest most of the time.
 fn rest(missed_trials: u8, interval: Duration) -> Duration {
     let rests = missed_trials.checked_sub(QUICK_TRIALS);
-    rests.map_or(Duration::ZERO, |rests| {
-        PORT_REST.min(interval * (WINDOW << rests.min(10)))
-    })
+    rests.map_or(Duration::ZERO, |rests| PORT_REST.min(interval * (WINDOW << rests.min(10))))
 }

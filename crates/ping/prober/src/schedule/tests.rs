@@ -23,14 +23,8 @@ fn empty_schedule_is_never_due() {
 fn neighbours_are_not_pinged_in_order() {
     let mut schedule = Schedule::new();
     (0..1000).for_each(|target| schedule.set(TargetIndex(target), 1000 * MS, Moment(0)));
-    let order: Vec<u32> = collect(&mut schedule, 1000 * MS)
-        .into_iter()
-        .map(|(t, _)| t)
-        .collect();
-    let neighbours = order
-        .windows(2)
-        .filter(|w| w[0].abs_diff(w[1]) == 1)
-        .count();
+    let order: Vec<u32> = collect(&mut schedule, 1000 * MS).into_iter().map(|(t, _)| t).collect();
+    let neighbours = order.windows(2).filter(|w| w[0].abs_diff(w[1]) == 1).count();
     assert!(neighbours < 10, "{neighbours} neighbours follow each other");
 }
 
@@ -65,10 +59,7 @@ fn wakes(targets: u32, interval: u64) -> usize {
         collect(&mut schedule, interval);
     }
     let mut wakes = 0;
-    while let Some(at) = schedule
-        .next_due()
-        .map(|at| at.0)
-        .filter(|&at| at <= interval + 1000 * MS)
+    while let Some(at) = schedule.next_due().map(|at| at.0).filter(|&at| at <= interval + 1000 * MS)
     {
         assert!(!collect(&mut schedule, at).is_empty());
         wakes += 1;
@@ -104,12 +95,9 @@ fn longest_queue(targets: u32, interval: u64, site: impl Fn(u32) -> bool, bits: 
 
 #[test]
 fn whole_fleet_fits_through_a_bottleneck() {
-    for (targets, seconds, megabits) in [
-        (1_000, 1, 2),
-        (10_000, 5, 10),
-        (100_000, 5, 100),
-        (1_000_000, 60, 100),
-    ] {
+    for (targets, seconds, megabits) in
+        [(1_000, 1, 2), (10_000, 5, 10), (100_000, 5, 100), (1_000_000, 60, 100)]
+    {
         let queue = longest_queue(targets, seconds * 1000 * MS, |_| true, megabits * 1_000_000);
         assert!((1..=40).contains(&queue), "{targets} targets: {queue}");
     }
@@ -140,10 +128,7 @@ fn restart_keeps_the_rhythm_of_each_target() {
         let set = |target| schedule.set(TargetIndex(target), interval, Moment(started));
         (0..10_000).for_each(set);
         let mut due = HashMap::new();
-        while let Some(at) = schedule
-            .next_due()
-            .filter(|at| at.0 <= started + 2 * interval)
-        {
+        while let Some(at) = schedule.next_due().filter(|at| at.0 <= started + 2 * interval) {
             for (target, at) in collect(&mut schedule, at.0) {
                 let before = due.insert(target, at % interval);
                 assert!(before.is_none_or(|before| before == at % interval));
@@ -162,9 +147,7 @@ fn target_changes_its_interval() {
     schedule.set(TargetIndex(3), 100 * MS, Moment(0));
     schedule.set(TargetIndex(3), 10 * MS, Moment(0));
     collect(&mut schedule, 10 * MS);
-    let pings: usize = (2..=11)
-        .map(|i| collect(&mut schedule, 10 * i * MS).len())
-        .sum();
+    let pings: usize = (2..=11).map(|i| collect(&mut schedule, 10 * i * MS).len()).sum();
     assert_eq!(pings, 10);
     schedule.remove(TargetIndex(3));
     schedule.remove(TargetIndex(3));
@@ -265,16 +248,9 @@ proptest! {
 #[test]
 fn large_fleet_is_spread_evenly_in_runs() {
     let mut wheel = Wheel::new(100 * nanos(MIN_SLOT), 0);
-    let slots: Vec<_> = (0..100_000)
-        .map(|target| wheel.insert(TargetIndex(target)))
-        .collect();
+    let slots: Vec<_> = (0..100_000).map(|target| wheel.insert(TargetIndex(target))).collect();
     let mut runs = slots.chunk_by(u16::eq).map(<[u16]>::len);
     assert!(runs.by_ref().take(1_600).all(|run| run == 1));
     assert!(runs.all(|run| run == 16));
-    assert!(
-        wheel
-            .slots
-            .iter()
-            .all(|slot| slot.len().abs_diff(1_000) <= 16)
-    );
+    assert!(wheel.slots.iter().all(|slot| slot.len().abs_diff(1_000) <= 16));
 }

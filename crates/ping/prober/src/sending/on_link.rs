@@ -105,9 +105,7 @@ impl OnLinkPing {
 impl WaitingPings {
     pub(crate) fn next_turn(&self, now: Moment) -> Option<Moment> {
         let mut queues = self.for_lease.iter().chain([&self.vacant]);
-        queues
-            .any(|queue| !queue.order.is_empty())
-            .then_some(now + SERVICE_INTERVAL)
+        queues.any(|queue| !queue.order.is_empty()).then_some(now + SERVICE_INTERVAL)
     }
 
     /// Removes the targets that have to wait from `due`, and adds those whose wait is over.
@@ -252,20 +250,14 @@ fn on_link_ping(
     let class = context.fleet.classes.get(row.class().get())?;
     let states = &context.observed.target_states;
     // The count of pings outlives a restart, which therefore grants no new time to boot.
-    let scheduled = states
-        .pings(target)
-        .saturating_sub(class.retry_plan(0.0).count);
+    let scheduled = states.pings(target).saturating_sub(class.retry_plan(0.0).count);
     let listed = Duration::from_nanos(now.since(known.listed));
     let is_vacant = listed.max(class.interval * scheduled) >= Duration::from_millis(BOOT_TIME)
         && row.sent() > 0
         && matches!(states.get(target).state, State::Dead | State::Unknown);
     Some(OnLinkPing {
         address,
-        presence: if is_vacant {
-            Presence::Vacant
-        } else {
-            Presence::Expected
-        },
+        presence: if is_vacant { Presence::Vacant } else { Presence::Expected },
         // A connection repeats its SYN until the timeout.
         lease_until: now + class.timeout + RESOLUTION,
     })

@@ -30,12 +30,7 @@ pub(crate) struct Pace {
 impl Pace {
     /// Starts to measure at `now`.
     pub(crate) fn new(now: Moment) -> Self {
-        Self {
-            since: now,
-            delay: 0,
-            ratio: 1.0,
-            log_limit: LogLimit::default(),
-        }
+        Self { since: now, delay: 0, ratio: 1.0, log_limit: LogLimit::default() }
     }
 
     /// Returns whether pings are sent less often than configured.
@@ -80,30 +75,17 @@ mod tests {
     #[test]
     fn late_schedule_is_behind() {
         let mut pace = Pace::new(Moment(nanos(MEASURE)));
-        assert_eq!(
-            pace.measure(Moment(nanos(MEASURE) + 1), 0),
-            None,
-            "too soon"
-        );
-        assert_eq!(
-            pace.measure(Moment(2 * nanos(MEASURE)), nanos(MEASURE) / 5),
-            Some(1.25)
-        );
+        assert_eq!(pace.measure(Moment(nanos(MEASURE) + 1), 0), None, "too soon");
+        assert_eq!(pace.measure(Moment(2 * nanos(MEASURE)), nanos(MEASURE) / 5), Some(1.25));
         assert!(pace.is_behind());
-        assert_eq!(
-            pace.measure(Moment(3 * nanos(MEASURE)), nanos(MEASURE) / 5),
-            Some(1.0)
-        );
+        assert_eq!(pace.measure(Moment(3 * nanos(MEASURE)), nanos(MEASURE) / 5), Some(1.0));
         assert!(!pace.is_behind());
     }
 
     #[test]
     fn stall_is_averaged_with_what_follows() {
         let mut pace = Pace::new(Moment(0));
-        assert_eq!(
-            pace.measure(Moment(2 * nanos(MEASURE)), 2 * nanos(MEASURE)),
-            None
-        );
+        assert_eq!(pace.measure(Moment(2 * nanos(MEASURE)), 2 * nanos(MEASURE)), None);
         let now = 2 * nanos(MEASURE) + nanos(PROGRESS);
         assert_eq!(pace.measure(Moment(now), 2 * nanos(MEASURE)), Some(21.0));
     }

@@ -16,21 +16,15 @@ const OVERFLOW: Trouble = Trouble::Flood(BEATS);
 
 /// Returns an event that recurs until `end`. All times are in ms.
 fn recurring(cause: Trouble, [first, length, period, end]: [u64; 4]) -> Vec<Incident> {
-    let event = |from| Incident {
-        from: from * MILLISECOND,
-        until: (from + length) * MILLISECOND,
-        cause,
-    };
+    let event =
+        |from| Incident { from: from * MILLISECOND, until: (from + length) * MILLISECOND, cause };
     (first..end).step_by(period as usize).map(event).collect()
 }
 
 fn scenario(session_timeout: u64, events: &[Incident]) -> Scenario {
     let settings = usual_settings(session_timeout);
     let mut scenario = Scenario::history([settings.clone(), settings], events);
-    scenario.hosts = vec![HostPlan {
-        number: HOST,
-        group: 0,
-    }];
+    scenario.hosts = vec![HostPlan { number: HOST, group: 0 }];
     // Otherwise the simulated overflows lose no beat.
     scenario.xdp.fill(false);
     scenario

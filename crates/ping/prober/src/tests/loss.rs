@@ -14,23 +14,15 @@ use super::{
 const HOSTS: u32 = 200;
 
 fn settings(retries: bool) -> Class {
-    Class {
-        retries,
-        witnesses: 0,
-        ..Class::default()
-    }
+    Class { retries, witnesses: 0, ..Class::default() }
 }
 
 /// Returns a fleet whose hosts all have some trouble for so many seconds, after 10 s without.
 fn troubled(seed: u64, class: &Class, seconds: u64, trouble: impl Fn(u32) -> Trouble) -> Scenario {
-    let events: Vec<_> = (0..HOSTS)
-        .map(|host| event(11, 11 + seconds, trouble(host)))
-        .collect();
+    let events: Vec<_> = (0..HOSTS).map(|host| event(11, 11 + seconds, trouble(host))).collect();
     Scenario {
         seed,
-        hosts: (0..HOSTS)
-            .map(|number| HostPlan { number, group: 0 })
-            .collect(),
+        hosts: (0..HOSTS).map(|number| HostPlan { number, group: 0 }).collect(),
         // A silence that began in time can still end in a death.
         end: (23 + seconds) * SECOND,
         ..Scenario::history([class.clone(), class.clone()], &events)
@@ -45,12 +37,7 @@ fn deaths_by_loss(class: &Class) -> u64 {
 #[test]
 fn loss_causes_no_death_from_the_moment_it_begins() {
     for probe in [Probe::Heartprobe, Probe::Icmp] {
-        let deaths = |retries| {
-            deaths_by_loss(&Class {
-                probe,
-                ..settings(retries)
-            })
-        };
+        let deaths = |retries| deaths_by_loss(&Class { probe, ..settings(retries) });
         assert!(deaths(false) > 150);
         assert_eq!(deaths(true), 0, "{probe:?}");
     }
@@ -59,12 +46,7 @@ fn loss_causes_no_death_from_the_moment_it_begins() {
 #[test]
 fn loss_causes_no_death_with_confirmation() {
     let confirm_interval = Some(std::time::Duration::from_millis(500));
-    let deaths = |retries| {
-        deaths_by_loss(&Class {
-            confirm_interval,
-            ..settings(retries)
-        })
-    };
+    let deaths = |retries| deaths_by_loss(&Class { confirm_interval, ..settings(retries) });
     assert!(deaths(false) > 150);
     assert_eq!(deaths(true), 0);
 }
@@ -89,11 +71,7 @@ fn only_silent_hosts_get_retries() {
     let scheduled = pings(false, Trouble::Twice);
     assert_eq!(pings(true, Trouble::Twice), scheduled);
     let five_off = |host| {
-        if host < 5 {
-            Trouble::Off(host)
-        } else {
-            Trouble::Twice(host)
-        }
+        if host < 5 { Trouble::Off(host) } else { Trouble::Twice(host) }
     };
     assert_eq!(pings(true, five_off), scheduled + 5 * 10);
     // The budget is 50 a second, and the last host is dead after 15 s.
@@ -104,13 +82,8 @@ fn only_silent_hosts_get_retries() {
 #[test]
 fn hosts_that_limit_icmp_are_not_harmed() {
     let run = |retries, seconds| {
-        let class = Class {
-            probe: Probe::Icmp,
-            ..settings(retries)
-        };
-        hold(troubled(1, &class, 200, |host| {
-            Trouble::RateLimit(host, seconds * SECOND)
-        }))
+        let class = Class { probe: Probe::Icmp, ..settings(retries) };
+        hold(troubled(1, &class, 200, |host| Trouble::RateLimit(host, seconds * SECOND)))
     };
     assert_eq!(run(true, 1).pings, run(false, 1).pings);
     for seconds in [6, 9, 12] {
@@ -124,10 +97,7 @@ fn hosts_that_limit_icmp_are_not_harmed() {
 #[test]
 fn lost_heartbeats_make_few_zombies() {
     let deaths = |retries| {
-        let class = Class {
-            retries,
-            ..usual_settings(15)
-        };
+        let class = Class { retries, ..usual_settings(15) };
         // Every fourth sender asks for acks, but none of the simulation repeats a heartbeat.
         let loss = |host| Trouble::Loss(host, if host % 4 == 1 { 0 } else { 30 });
         hold(troubled(1, &class, 400, loss)).service_deaths
@@ -142,14 +112,11 @@ fn lost_heartbeats_make_few_zombies() {
 fn false_deaths_by_loss() {
     let row = |name: &str, seconds: u64, seeds: u64, trouble: &(dyn Fn(u32) -> Trouble + Sync)| {
         let run = |retries, seeds| {
-            let figures: Figures = sum_of(0..seeds, |seed| {
-                troubled(seed, &settings(retries), seconds, trouble)
-            });
+            let figures: Figures =
+                sum_of(0..seeds, |seed| troubled(seed, &settings(retries), seconds, trouble));
             let hours = (seeds * u64::from(HOSTS) * seconds) as f64 / 3_600.0;
-            let (deaths, lasts) = (
-                figures.deaths,
-                figures.dead_time as f64 / 1e9 / figures.deaths.max(1) as f64,
-            );
+            let (deaths, lasts) =
+                (figures.deaths, figures.dead_time as f64 / 1e9 / figures.deaths.max(1) as f64);
             eprintln!(
                 "{name}, retries {retries}: {deaths} deaths in {hours:.0} host-hours, for {lasts:.1} s each"
             );
@@ -158,10 +125,7 @@ fn false_deaths_by_loss() {
         let (before, before_hours) = run(false, seeds.div_ceil(50));
         let (deaths, hours) = run(true, seeds);
         // With 95 % confidence there are fewer than three more than were seen.
-        (
-            deaths,
-            before as f64 / before_hours * hours / (deaths + 3) as f64,
-        )
+        (deaths, before as f64 / before_hours * hours / (deaths + 3) as f64)
     };
     let independent = |percent| move |host| Trouble::Loss(host, percent);
     // Each of these seeds has 1,000 host-hours.
@@ -173,12 +137,9 @@ fn false_deaths_by_loss() {
     row("80 %", 3_600, 50, &independent(80));
     for percent in [5, 30] {
         for millis in [100, 1_000, 5_000] {
-            row(
-                &format!("{percent} % in bursts of {millis} ms"),
-                3_600,
-                50,
-                &|host| Trouble::Bursts(host, percent, millis * MILLISECOND),
-            );
+            row(&format!("{percent} % in bursts of {millis} ms"), 3_600, 50, &|host| {
+                Trouble::Bursts(host, percent, millis * MILLISECOND)
+            });
         }
     }
 }

@@ -80,16 +80,8 @@ impl Figures {
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let hours = self.host_time / 3_600 / u128::from(SECOND);
-        let Self {
-            pings,
-            turns,
-            opinions,
-            ..
-        } = self;
-        write!(
-            f,
-            "{hours} host-hours, {pings} pings, {turns} turns, {opinions} opinions"
-        )
+        let Self { pings, turns, opinions, .. } = self;
+        write!(f, "{hours} host-hours, {pings} pings, {turns} turns, {opinions} opinions")
     }
 }
 
@@ -103,12 +95,7 @@ pub struct FalseOpinion {
 
 impl fmt::Display for FalseOpinion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "at {:?}: {}",
-            Duration::from_nanos(self.at),
-            self.message
-        )
+        write!(f, "at {:?}: {}", Duration::from_nanos(self.at), self.message)
     }
 }
 
@@ -119,10 +106,7 @@ impl fmt::Display for FalseOpinion {
 pub fn run(scenario: &Scenario) -> Result<Figures, FalseOpinion> {
     let mut world = World::new(scenario);
     let result = world.run();
-    result.map_err(|message| FalseOpinion {
-        at: world.clock.now(),
-        message,
-    })?;
+    result.map_err(|message| FalseOpinion { at: world.clock.now(), message })?;
     Ok(world.figures)
 }
 
@@ -162,10 +146,7 @@ impl<'a> World<'a> {
         let hosts = hosts.max().unwrap_or(0);
         // Few to spare, so that numbers are used again.
         let targets = hosts as usize + 2;
-        let room = Capacity {
-            targets,
-            services: targets * SERVICES,
-        };
+        let room = Capacity { targets, services: targets * SERVICES };
         let table = Arc::new(Table::in_memory(room.rows()).unwrap());
         let observed = Arc::new(Observed::new(table.clone(), targets, 1));
         let hosts = (0..hosts).map(|number| SimulatedHost::new(scenario.seed, number));
@@ -225,12 +206,7 @@ impl<'a> World<'a> {
             match report {
                 Report::Fleet(fleet) => self.oracle.follow(fleet),
                 Report::Alive { .. } | Report::Beat { .. } | Report::Note { .. } => {}
-                Report::Opinion {
-                    target,
-                    service,
-                    state,
-                    ..
-                } => {
+                Report::Opinion { target, service, state, .. } => {
                     self.figures.opinions += 1;
                     let is_death = service.is_none() && state == State::Dead;
                     self.figures.deaths += u64::from(is_death);
@@ -245,8 +221,7 @@ impl<'a> World<'a> {
                             self.dead.remove(&target).map_or(0, |since| now - since);
                     }
                     let (network, senders) = (&self.network, &self.senders);
-                    self.oracle
-                        .judge(target, service, state, network, senders, times)?;
+                    self.oracle.judge(target, service, state, network, senders, times)?;
                 }
             }
         }
@@ -312,11 +287,7 @@ impl<'a> World<'a> {
             Trouble::Off(host) => self.restart(host, None),
             Trouble::ServiceOff(host, service) => {
                 for sender in self.senders.of_mut(host, Some(service)) {
-                    sender.off = if begins {
-                        sender.off + 1
-                    } else {
-                        sender.off - 1
-                    };
+                    sender.off = if begins { sender.off + 1 } else { sender.off - 1 };
                 }
                 self.restart(host, Some(service));
             }
@@ -338,11 +309,7 @@ impl<'a> World<'a> {
             }
             Trouble::Retuned(group) => {
                 let was_pinged = self.scenario.class_at(group, now - 1).pinged;
-                let hosts = self
-                    .scenario
-                    .hosts
-                    .iter()
-                    .filter(|host| host.group == group);
+                let hosts = self.scenario.hosts.iter().filter(|host| host.group == group);
                 for host in hosts {
                     let simulated = &mut self.network.hosts[host.number as usize];
                     simulated.forget(now);
@@ -488,9 +455,7 @@ impl<'a> World<'a> {
             mtu: 1500,
         };
         let links = interfaces.iter().map(link).collect();
-        let hops = [InterfaceIndex::default()]
-            .into_iter()
-            .chain((0..interfaces.len()).map(index));
+        let hops = [InterfaceIndex::default()].into_iter().chain((0..interfaces.len()).map(index));
         self.prober.set_links(links, hops.collect());
         self.prober.set_interfaces(&interfaces, Moment(now));
     }

@@ -30,9 +30,7 @@ pub struct HostPath {
 impl HostPath {
     /// Returns the interfaces that the host needs, the most certain first.
     pub fn interfaces(&self) -> [InterfaceIndex; 4] {
-        let [first, last] = Some(self.former)
-            .filter(|_| self.is_rerouted())
-            .unwrap_or_default();
+        let [first, last] = Some(self.former).filter(|_| self.is_rerouted()).unwrap_or_default();
         [self.incoming, first, last, self.outgoing]
     }
 
@@ -43,11 +41,7 @@ impl HostPath {
 
     /// Returns the interface on which its pongs are expected.
     pub const fn receiver(&self) -> InterfaceIndex {
-        if self.incoming.is_known() {
-            self.incoming
-        } else {
-            self.outgoing
-        }
+        if self.incoming.is_known() { self.incoming } else { self.outgoing }
     }
 }
 
@@ -107,11 +101,7 @@ impl LinkHistory {
 
     pub(crate) fn clear(&self, target: TargetIndex) {
         let entry = &self.0[target];
-        for word in entry
-            .former
-            .iter()
-            .chain([&entry.answered, &entry.rerouted])
-        {
+        for word in entry.former.iter().chain([&entry.answered, &entry.rerouted]) {
             // Reading takes no memory.
             if word.load(Relaxed) != 0 {
                 word.store(0, Relaxed);

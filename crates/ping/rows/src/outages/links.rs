@@ -101,11 +101,7 @@ impl TrackedLink {
     }
 
     fn remove(&mut self, now: Moment) {
-        let removed = Interface {
-            works: false,
-            is_lossy: false,
-            ..self.interface.clone()
-        };
+        let removed = Interface { works: false, is_lossy: false, ..self.interface.clone() };
         self.update(&removed, now);
         (self.exists, self.changed) = (false, now);
     }
@@ -122,11 +118,7 @@ pub(super) struct Links {
 impl Links {
     /// Sets the interfaces at `now`. Returns the end of a long outage, if one has just ended.
     pub(super) fn set(&mut self, interfaces: &[Interface], now: Moment) -> Option<Moment> {
-        let settled = if self.links.is_empty() {
-            now
-        } else {
-            now + SETTLE
-        };
+        let settled = if self.links.is_empty() { now } else { now + SETTLE };
         let is_listed = |old: &Interface| interfaces.iter().any(|new| new.index == old.index);
         for link in &mut self.links {
             if link.exists && !is_listed(&link.interface) {
@@ -153,18 +145,13 @@ impl Links {
         if let Some(position) = self.links.iter().position(is_same) {
             return &mut self.links[position];
         }
-        let predecessor = self
-            .links
-            .iter()
-            .rfind(|old| old.interface.name == new.name);
+        let predecessor = self.links.iter().rfind(|old| old.interface.name == new.name);
         let link = TrackedLink {
             interface: new.clone(),
             exists: true,
             added: predecessor.map_or(now, |old| old.added),
             changed: now,
-            down: predecessor
-                .filter(|old| !old.exists)
-                .map_or(now, |old| old.down),
+            down: predecessor.filter(|old| !old.exists).map_or(now, |old| old.down),
             settled,
             drained: Moment(0),
         };
@@ -174,11 +161,7 @@ impl Links {
     fn forget_removed(&mut self) {
         let removed = self.links.iter().filter(|link| !link.exists).count();
         for _ in REMOVED..removed {
-            let removed = self
-                .links
-                .iter()
-                .enumerate()
-                .filter(|(_, link)| !link.exists);
+            let removed = self.links.iter().enumerate().filter(|(_, link)| !link.exists);
             let least = removed.min_by_key(|(_, link)| (link.interface.has_targets, link.changed));
             if let Some((position, _)) = least {
                 self.links.remove(position);
@@ -208,15 +191,10 @@ impl Links {
     ) -> impl Iterator<Item = &TrackedLink> {
         let successor = move |old: &TrackedLink| {
             let mut links = self.links.iter();
-            let namesake = links
-                .clone()
-                .rfind(|new| new.interface.name == old.interface.name);
+            let namesake = links.clone().rfind(|new| new.interface.name == old.interface.name);
             let replacement =
                 links.find(|new| new.exists && new.has_index(outgoing) && new.added >= old.changed);
-            namesake
-                .filter(|new| new.exists)
-                .or(replacement)
-                .or(namesake)
+            namesake.filter(|new| new.exists).or(replacement).or(namesake)
         };
         let matching = self.links.iter().filter(move |link| link.has_index(index));
         let is_reused = matching.clone().any(|link| link.exists);

@@ -15,8 +15,7 @@ pub(super) struct LostFrames(VecDeque<FrameLoss>);
 
 impl LostFrames {
     pub(super) fn add(&mut self, loss: FrameLoss) {
-        self.0
-            .retain(|old| loss.until.since(old.until) < nanos(KEPT));
+        self.0.retain(|old| loss.until.since(old.until) < nanos(KEPT));
         self.0.push_back(loss);
     }
 
@@ -41,12 +40,7 @@ mod tests {
     fn each_frame_explains_one_ping_of_its_time_and_interface() {
         let [one, other] = [2, 3].map(InterfaceIndex);
         let mut lost = LostFrames::default();
-        lost.add(FrameLoss {
-            interface: one,
-            frames: 2,
-            since: Moment(100),
-            until: Moment(200),
-        });
+        lost.add(FrameLoss { interface: one, frames: 2, since: Moment(100), until: Moment(200) });
         assert!(!lost.claim(other, Moment(150), Moment(250)));
         assert!(!lost.claim(one, Moment(0), Moment(99)), "timed out before");
         assert!(!lost.claim(one, Moment(201), Moment(300)), "sent after");

@@ -8,15 +8,9 @@ const fn at(second: u64) -> Moment {
     Moment(second * SECOND)
 }
 
-const PORT: Port = Port {
-    is_ipv6: false,
-    number: 40_000,
-};
+const PORT: Port = Port { is_ipv6: false, number: 40_000 };
 
-const OTHER_PORT: Port = Port {
-    is_ipv6: true,
-    ..PORT
-};
+const OTHER_PORT: Port = Port { is_ipv6: true, ..PORT };
 
 /// Returns an interface whose pongs come up to the sockets.
 fn interface(index: u32, works: bool) -> Interface {
@@ -68,41 +62,26 @@ fn link_outage_excuses_what_arrives_by_it() {
     };
     assert!(!lost(&outages, 3, 2));
     outages.set_interfaces(&[interface(3, false), interface(4, true)], at(5));
-    assert!(
-        lost(&outages, 3, 4) && lost(&outages, 3, 6),
-        "before it and in it"
-    );
+    assert!(lost(&outages, 3, 4) && lost(&outages, 3, 6), "before it and in it");
     assert!(!lost(&outages, 4, 4), "the other link worked all the time");
     outages.set_interfaces(&[interface(3, true), interface(4, true)], at(10));
     assert!(lost(&outages, 3, 9));
-    assert!(
-        lost(&outages, 3, 11),
-        "the next hop is still to be resolved"
-    );
+    assert!(lost(&outages, 3, 11), "the next hop is still to be resolved");
     assert!(!lost(&outages, 3, 13));
 }
 
 #[test]
 fn short_link_outage_is_noticed() {
     let mut outages = outages(&[interface(3, true)]);
-    let changed = Interface {
-        carrier_changes: 2,
-        ..interface(3, true)
-    };
+    let changed = Interface { carrier_changes: 2, ..interface(3, true) };
     outages.set_interfaces(&[changed], at(5));
-    assert_eq!(
-        outages.receives_since(InterfaceIndex(3), None),
-        Some(at(5) + SETTLE)
-    );
+    assert_eq!(outages.receives_since(InterfaceIndex(3), None), Some(at(5) + SETTLE));
 }
 
 #[test]
 fn lossy_interface_excuses_everything_received_by_it() {
     let mut outages = outages(&[interface(3, true), interface(4, true)]);
-    let lossy = Interface {
-        is_lossy: true,
-        ..interface(3, true)
-    };
+    let lossy = Interface { is_lossy: true, ..interface(3, true) };
     let since = |outages: &LocalOutages| {
         [3, 4].map(|index| outages.receives_since(InterfaceIndex(index), None))
     };
@@ -114,25 +93,15 @@ fn lossy_interface_excuses_everything_received_by_it() {
 
 #[test]
 fn removed_interface_excuses_everything_until_it_is_back() {
-    let again = |works| Interface {
-        name: "3".into(),
-        ..interface(5, works)
-    };
+    let again = |works| Interface { name: "3".into(), ..interface(5, works) };
     let mut outages = outages(&[interface(1, true), interface(3, true)]);
     outages.set_interfaces(&[interface(1, true)], at(5));
     assert_eq!(outages.receives_since(InterfaceIndex(3), None), None);
     assert_eq!(outages.receives_since(InterfaceIndex(1), None), Some(at(1)));
     outages.set_interfaces(&[interface(1, true), again(false)], at(6));
-    assert_eq!(
-        outages.receives_since(InterfaceIndex(3), None),
-        None,
-        "it is not up yet"
-    );
+    assert_eq!(outages.receives_since(InterfaceIndex(3), None), None, "it is not up yet");
     outages.set_interfaces(&[interface(1, true), again(true)], at(7));
-    assert_eq!(
-        outages.receives_since(InterfaceIndex(3), None),
-        Some(at(7) + SETTLE)
-    );
+    assert_eq!(outages.receives_since(InterfaceIndex(3), None), Some(at(7) + SETTLE));
     assert_eq!(
         outages.receives_since(InterfaceIndex(1), None),
         Some(at(1)),
@@ -143,10 +112,7 @@ fn removed_interface_excuses_everything_until_it_is_back() {
 #[test]
 fn unrelated_interfaces_do_not_replace_a_tunnel() {
     let uplink = interface(2, true);
-    let tunnel = Interface {
-        has_targets: true,
-        ..interface(3, true)
-    };
+    let tunnel = Interface { has_targets: true, ..interface(3, true) };
     let mut outages = outages(&[uplink.clone(), tunnel.clone()]);
     let lost = |outages: &LocalOutages, route, second| {
         outages.may_have_lost(path(route, 3), PORT, at(second))
@@ -159,14 +125,8 @@ fn unrelated_interfaces_do_not_replace_a_tunnel() {
         outages.set_interfaces(&[uplink.clone(), interface(container, true)], at(second));
         assert!(lost(&outages, 2, second + 5), "{container}");
     }
-    assert!(
-        !lost(&outages, 199, 2_000),
-        "routed through a new tunnel with another name"
-    );
-    let again = Interface {
-        name: tunnel.name,
-        ..interface(200, true)
-    };
+    assert!(!lost(&outages, 199, 2_000), "routed through a new tunnel with another name");
+    let again = Interface { name: tunnel.name, ..interface(200, true) };
     outages.set_interfaces(&[uplink, again], at(3_000));
     assert!(lost(&outages, 2, 3_001) && !lost(&outages, 2, 3_003));
 }
@@ -175,18 +135,11 @@ fn unrelated_interfaces_do_not_replace_a_tunnel() {
 fn any_working_interface_counts_if_the_right_one_is_unknown() {
     assert_eq!(LocalOutages::default().any_works_since(), Some(at(0)));
     let loopback = interface(LOOPBACK.0, true);
-    assert_eq!(
-        outages(std::slice::from_ref(&loopback)).any_works_since(),
-        Some(at(0))
-    );
+    assert_eq!(outages(std::slice::from_ref(&loopback)).any_works_since(), Some(at(0)));
     let mut outages = outages(&[loopback.clone(), interface(3, true), interface(4, false)]);
     assert_eq!(outages.any_works_since(), Some(at(1)));
     outages.set_interfaces(&[loopback, interface(4, false)], at(5));
-    assert_eq!(
-        outages.any_works_since(),
-        None,
-        "loopback vouches for nobody"
-    );
+    assert_eq!(outages.any_works_since(), None, "loopback vouches for nobody");
 }
 
 #[test]
@@ -195,24 +148,11 @@ fn link_that_is_down_excuses_nothing_for_a_host_that_was_heard_since() {
     outages.set_interfaces(&[interface(3, false)], at(5));
     let lost = |outages: &LocalOutages, heard| {
         let heard = at(heard);
-        outages.may_have_lost(
-            HostPath {
-                heard,
-                ..path(3, 3)
-            },
-            PORT,
-            at(20),
-        )
+        outages.may_have_lost(HostPath { heard, ..path(3, 3) }, PORT, at(20))
     };
     assert!(lost(&outages, 4) && !lost(&outages, 6));
     let is_lossy = true;
-    outages.set_interfaces(
-        &[Interface {
-            is_lossy,
-            ..interface(3, false)
-        }],
-        at(7),
-    );
+    outages.set_interfaces(&[Interface { is_lossy, ..interface(3, false) }], at(7));
     assert!(lost(&outages, 8), "a full ring loses only some replies");
     outages.set_interfaces(&[], at(9));
     assert!(lost(&outages, 8) && !lost(&outages, 10), "a new outage");
@@ -221,13 +161,7 @@ fn link_that_is_down_excuses_nothing_for_a_host_that_was_heard_since() {
 #[test]
 fn lost_frames_of_another_interface_excuse_no_pong() {
     let is_lossy = true;
-    let outages = outages(&[
-        Interface {
-            is_lossy,
-            ..interface(3, true)
-        },
-        interface(4, true),
-    ]);
+    let outages = outages(&[Interface { is_lossy, ..interface(3, true) }, interface(4, true)]);
     let excuse = |incoming| outages.excuse(&path(3, incoming), PORT, at(2));
     let frames = Some(Excuse::Frames(InterfaceIndex(3)));
     assert_eq!([0, 3, 4].map(excuse), [frames.clone(), frames, None]);
@@ -238,47 +172,19 @@ fn index_that_another_interface_has_taken_still_stands_for_the_removed_one() {
     let mut outages = outages(&[interface(2, true), interface(3, true)]);
     outages.set_interfaces(&[interface(2, true)], at(5));
     let name = "container".into();
-    outages.set_interfaces(
-        &[
-            interface(2, true),
-            Interface {
-                name,
-                ..interface(3, true)
-            },
-        ],
-        at(6),
-    );
-    assert_eq!(
-        outages.excuse(&path(2, 3), PORT, at(20)),
-        Some(Excuse::Link("3".into()))
-    );
+    outages.set_interfaces(&[interface(2, true), Interface { name, ..interface(3, true) }], at(6));
+    assert_eq!(outages.excuse(&path(2, 3), PORT, at(20)), Some(Excuse::Link("3".into())));
     let heard = at(10);
-    assert_eq!(
-        outages.excuse(
-            &HostPath {
-                heard,
-                ..path(2, 3)
-            },
-            PORT,
-            at(20)
-        ),
-        None
-    );
+    assert_eq!(outages.excuse(&HostPath { heard, ..path(2, 3) }, PORT, at(20)), None);
 }
 
 #[test]
 fn full_buffer_excuses_only_its_port() {
-    let by_xdp = Interface {
-        has_xdp: true,
-        ..interface(4, true)
-    };
+    let by_xdp = Interface { has_xdp: true, ..interface(4, true) };
     let mut outages = outages(&[interface(3, true), by_xdp]);
     outages.overflow(PORT, at(5));
     assert!(outages.may_have_lost(path(3, 0), PORT, at(4)));
-    assert!(
-        !outages.may_have_lost(path(3, 0), PORT, at(6)),
-        "sent after"
-    );
+    assert!(!outages.may_have_lost(path(3, 0), PORT, at(6)), "sent after");
     assert!(!outages.may_have_lost(path(3, 0), OTHER_PORT, at(4)));
     assert!(!outages.may_have_lost(path(4, 0), PORT, at(4)));
 }
@@ -287,18 +193,10 @@ fn full_buffer_excuses_only_its_port() {
 fn paused_monitor_excuses_everything() {
     let mut outages = outages(&[interface(3, true)]);
     // Suspended, the machine's monotonic clock stands still.
-    for (now, boot_time, since) in [
-        (2, 2, 1),
-        (3, 3, 1),
-        (12, 12, 12),
-        (13, 13, 12),
-        (14, 40, 14),
-    ] {
+    for (now, boot_time, since) in [(2, 2, 1), (3, 3, 1), (12, 12, 12), (13, 13, 12), (14, 40, 14)]
+    {
         outages.turn(at(now), BootTime(boot_time * SECOND));
-        assert_eq!(
-            outages.receives_since(InterfaceIndex(3), Some(PORT)),
-            Some(at(since))
-        );
+        assert_eq!(outages.receives_since(InterfaceIndex(3), Some(PORT)), Some(at(since)));
     }
 }
 
@@ -313,11 +211,9 @@ fn long_outages_are_told_from_short_ones() {
     assert_eq!([link(false, 2_000), link(false, 2_200)], [at(0); 2]);
     assert_eq!(link(true, 2_301), at(2_303), "and 2 s to settle");
     // Suspended, the machine's monotonic clock stands still.
-    for (now, boot_time, long) in [
-        (3_000, 3_000, 2_303),
-        (3_300, 3_300, 2_303),
-        (3_301, 3_601, 3_301),
-    ] {
+    for (now, boot_time, long) in
+        [(3_000, 3_000, 2_303), (3_300, 3_300, 2_303), (3_301, 3_601, 3_301)]
+    {
         outages.turn(at(now), BootTime(boot_time * SECOND));
         assert_eq!(outages.last_long(), at(long));
     }
@@ -326,13 +222,7 @@ fn long_outages_are_told_from_short_ones() {
 #[test]
 fn lasting_loss_of_frames_and_a_lasting_removal_are_long_outages() {
     let is_lossy = true;
-    for during in [
-        vec![Interface {
-            is_lossy,
-            ..interface(3, true)
-        }],
-        Vec::new(),
-    ] {
+    for during in [vec![Interface { is_lossy, ..interface(3, true) }], Vec::new()] {
         let mut outages = outages(&[interface(3, true)]);
         outages.set_interfaces(&during, at(100));
         outages.set_interfaces(&[interface(3, true)], at(500));
@@ -351,14 +241,8 @@ fn unused_interface_that_is_down_makes_pings_cost_nothing() {
 #[test]
 fn vlan_is_on_each_member_of_its_bond() {
     let bond = interface(4, true);
-    let member = Interface {
-        index: InterfaceIndex(2),
-        ..bond.clone()
-    };
-    let vlan = Interface {
-        parent: bond.index,
-        ..interface(5, true)
-    };
+    let member = Interface { index: InterfaceIndex(2), ..bond.clone() };
+    let vlan = Interface { parent: bond.index, ..interface(5, true) };
     let outages = outages(&[member, interface(3, true), bond, vlan]);
     let is_on = |lower| outages.is_on(InterfaceIndex(5), InterfaceIndex(lower));
     assert_eq!([2, 3, 4, 5].map(is_on), [true, false, true, true]);
@@ -366,10 +250,7 @@ fn vlan_is_on_each_member_of_its_bond() {
 
 #[test]
 fn outage_of_the_return_interface_excuses_pongs() {
-    let vlan = Interface {
-        parent: InterfaceIndex(3),
-        ..interface(7, true)
-    };
+    let vlan = Interface { parent: InterfaceIndex(3), ..interface(7, true) };
     let mut interfaces = [interface(3, true), interface(4, true), vlan];
     let mut outages = outages(&interfaces);
     interfaces[1].works = false;
@@ -385,10 +266,7 @@ fn outage_of_the_return_interface_excuses_pongs() {
     assert!(!outages.may_have_lost(path(3, 68), PORT, at(20)));
     assert!(outages.may_have_lost(path(3, 4), PORT, at(20)));
     outages.set_interfaces(&[interface(3, true)], at(7));
-    assert!(
-        outages.may_have_lost(path(3, 4), PORT, at(20)),
-        "it was removed"
-    );
+    assert!(outages.may_have_lost(path(3, 4), PORT, at(20)), "it was removed");
 }
 
 /// What happens to a monitor with two interfaces, each within a second.

@@ -60,17 +60,8 @@ impl Alert<'_> {
         let recent = truth.during(before(self.written, window + DETECTION));
         let mut down: Vec<_> = recent.map(|facts| facts.maybe_down & self.scope).collect();
         down.insert(0, 0);
-        let gaps = down
-            .windows(2)
-            .filter(|pair| pair[1] & !pair[0] != 0)
-            .count();
-        DETECTION
-            + DELIVERY
-            + if self.notice.kind == "loss" && gaps > 1 {
-                window
-            } else {
-                0
-            }
+        let gaps = down.windows(2).filter(|pair| pair[1] & !pair[0] != 0).count();
+        DETECTION + DELIVERY + if self.notice.kind == "loss" && gaps > 1 { window } else { 0 }
     }
 
     pub fn is_about_service(&self, service: &str) -> bool {
@@ -128,11 +119,7 @@ impl Alert<'_> {
     pub fn detected(&self, truth: &Truth<'_>, now: Seconds) -> Set {
         truth.always(before(now, DETECTION), |facts| {
             // A host that is down cannot show that its service has stopped.
-            let hidden = if self.is_about_hosts() {
-                0
-            } else {
-                facts.maybe_down
-            };
+            let hidden = if self.is_about_hosts() { 0 } else { facts.maybe_down };
             self.have_symptom(facts) & facts.accountable() & !hidden
         })
     }
@@ -157,12 +144,7 @@ impl Alert<'_> {
         // In each second, the hosts whose verdict is certainly bad.
         let mut failing = vec![hosts];
         // A verdict outlasts its outage until the next ping, so a page can follow a recovery.
-        let quiet = truth
-            .scenario
-            .settings
-            .resolve_after
-            .saturating_sub(DETECTION / 2)
-            .max(1);
+        let quiet = truth.scenario.settings.resolve_after.saturating_sub(DETECTION / 2).max(1);
         for now in self.written..=time {
             let (facts, last) = (truth.at(now), failing[failing.len() - 1]);
             if hosts == 0 || facts.has_amnesia {
@@ -171,11 +153,7 @@ impl Alert<'_> {
             failing.push(
                 last & self.have_symptom(facts) & facts.listed_anywhere | self.detected(truth, now),
             );
-            hosts &= failing
-                .iter()
-                .rev()
-                .take(quiet as usize)
-                .fold(0, |all, hosts| all | hosts);
+            hosts &= failing.iter().rev().take(quiet as usize).fold(0, |all, hosts| all | hosts);
             hosts &= !facts.excused & !facts.unrecognised;
         }
         hosts

@@ -24,31 +24,22 @@ pub fn hosts(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Set> {
         let pages = alerts
             .iter()
             .filter(|alert| alert.is_page() && (alert.notice.kind == "unwatched") == is_unwatched);
-        let mut pages: Vec<_> = pages
-            .map(|alert| (alert.written, alert.suspects(truth)))
-            .collect();
+        let mut pages: Vec<_> = pages.map(|alert| (alert.written, alert.suspects(truth))).collect();
         pages.sort_unstable();
         for group in IN_GROUP.into_iter().chain([spare]) {
             let of_group = pages.iter().filter(|(_, hosts)| hosts & group != 0);
             let of_silent_hosts = of_group.clone().filter(|&&(time, hosts)| {
-                let dead = truth.always(before(time, DETECTION), |facts| {
-                    facts.dead & !facts.maybe_hidden()
-                });
+                let dead = truth
+                    .always(before(time, DETECTION), |facts| facts.dead & !facts.maybe_hidden());
                 hosts & group & !dead != 0
             });
             let of_silent_hosts: Vec<_> = of_silent_hosts.map(|&(time, _)| time).collect();
             let times: Vec<_> = of_group.map(|&(time, _)| time).collect();
-            for run in times
-                .windows(PAGES)
-                .filter(|run| run[PAGES - 1] <= run[0] + PAGES_WITHIN)
-            {
+            for run in times.windows(PAGES).filter(|run| run[PAGES - 1] <= run[0] + PAGES_WITHIN) {
                 let start = run[PAGES - 1];
                 for now in start..end(truth, group, start, &of_silent_hosts) {
-                    waiting[now as usize] |= if is_unwatched {
-                        group & truth.at(now).maybe_unwatched
-                    } else {
-                        group
-                    };
+                    waiting[now as usize] |=
+                        if is_unwatched { group & truth.at(now).maybe_unwatched } else { group };
                 }
             }
         }
@@ -76,16 +67,9 @@ fn deaths(old: &Facts, new: &Facts) -> Set {
             & !facts.restarting
             & !facts.relisted
             & !facts.maybe_hidden();
-        [
-            facts.maybe_down,
-            facts.maybe_unwatched,
-            facts.dead,
-            facts.maybe_unwell() & shown,
-        ]
-        .into_iter()
-        .chain(facts.stopped)
+        [facts.maybe_down, facts.maybe_unwatched, facts.dead, facts.maybe_unwell() & shown]
+            .into_iter()
+            .chain(facts.stopped)
     };
-    symptoms(old)
-        .zip(symptoms(new))
-        .fold(0, |all, (old, new)| all | new & !old)
+    symptoms(old).zip(symptoms(new)).fold(0, |all, (old, new)| all | new & !old)
 }

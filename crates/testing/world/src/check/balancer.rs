@@ -52,12 +52,9 @@ fn due(truth: &Truth<'_>, now: Seconds) -> Set {
         };
         (0..SERVICES.len()).fold(0, |all, service| all | stopped(service))
     };
-    let lossy = truth.ever(before(now, LOSS_MEMORY), |facts| {
-        facts.maybe_down | facts.disputed
-    });
-    let off = truth.always(before(now, DEADLINE), |facts| {
-        facts.dead | facts.down & facts.restarting
-    });
+    let lossy = truth.ever(before(now, LOSS_MEMORY), |facts| facts.maybe_down | facts.disputed);
+    let off =
+        truth.always(before(now, DEADLINE), |facts| facts.dead | facts.down & facts.restarting);
     let failed =
         judged & (off | stopped_for(DEADLINE) & !lossy | stopped_for(DEADLINE + SESSION_EXTENSION));
 
@@ -67,11 +64,7 @@ fn due(truth: &Truth<'_>, now: Seconds) -> Set {
         & truth.always(settling(), |facts| {
             facts.listed_everywhere & !(facts.excused & facts.maybe_unwell())
         });
-    if members != 0 && rivals.count_ones() <= limit(members) {
-        failed
-    } else {
-        0
-    }
+    if members != 0 && rivals.count_ones() <= limit(members) { failed } else { 0 }
 }
 
 #[test]
@@ -82,9 +75,7 @@ fn balancer_that_drops_no_host_breaks_the_promise_within_the_limit() {
         ("stop-postgres db-1", Some(60 + DEADLINE)),
         ("power-off db-1+db-2+db-3+db-4", None),
     ] {
-        let scenario = format!("monitors=1\n01:00 {fault} for=02:00")
-            .parse()
-            .unwrap();
+        let scenario = format!("monitors=1\n01:00 {fault} for=02:00").parse().unwrap();
         let violation = check(&Truth::new(&scenario, 150), &[*DATABASES; 150]);
         assert_eq!(violation.map(|violation| violation.at), expected, "{fault}");
     }

@@ -49,9 +49,7 @@ pub enum Restarter {
 impl Restarter {
     pub fn all() -> impl Iterator<Item = Self> {
         let agents = (0..SERVICES.len()).map(Self::Agent);
-        [Self::HostRule, Self::ServiceRule]
-            .into_iter()
-            .chain(agents)
+        [Self::HostRule, Self::ServiceRule].into_iter().chain(agents)
     }
 
     pub const fn service(self) -> Option<usize> {
@@ -98,9 +96,7 @@ impl Notice {
             self.is_about_services() && Reason::find(clause).is_none() && !clause.contains("follow")
         });
         let words = clauses.flat_map(|clause| clause.split([' ', ',', ':']));
-        words.fold(0, |all, word| {
-            all | filter(ALL_SERVICES, |service| SERVICES[service] == word)
-        })
+        words.fold(0, |all, word| all | filter(ALL_SERVICES, |service| SERVICES[service] == word))
     }
 
     pub fn reason(&self) -> Option<Reason> {

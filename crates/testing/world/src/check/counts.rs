@@ -15,19 +15,13 @@ pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
     let mut found = Vec::new();
     for alert in alerts {
         for &message in &alert.starts {
-            let notice = message
-                .body
-                .incident
-                .as_ref()
-                .expect("a message of an alert");
+            let notice = message.body.incident.as_ref().expect("a message of an alert");
             let wrong = wrong_size(truth, alert, message, notice)
                 .or_else(|| wrong_names(notice))
                 .or_else(|| wrong_tally(truth, alert));
             found.extend(wrong.map(|text| {
-                Promise::TrueCounts.broken(
-                    message.received,
-                    format!("[{}] {text}", message.body.target),
-                )
+                Promise::TrueCounts
+                    .broken(message.received, format!("[{}] {text}", message.body.target))
             }));
         }
     }
@@ -53,21 +47,15 @@ fn wrong_size(
         & truth.believed(message.written(), alert.evidence_window(truth), unwell))
     .count_ones();
     (alert.is_page() && notice.affected > most).then(|| {
-        format!(
-            "counts {} hosts, but at most {most} with its labels fail",
-            notice.affected
-        )
+        format!("counts {} hosts, but at most {most} with its labels fail", notice.affected)
     })
 }
 
 fn wrong_names(notice: &Notice) -> Option<String> {
     let (_, names) = notice.summary.split_once("; affected: ")?;
     let words = names.split(';').next()?.split([' ', ',', '/']);
-    let named = words
-        .fold(0, |all, word| {
-            all | crate::fleet::with_label("target", word)
-        })
-        .count_ones();
+    let named =
+        words.fold(0, |all, word| all | crate::fleet::with_label("target", word)).count_ones();
     (named > notice.affected)
         .then(|| format!("counts {} hosts, and names {named}", notice.affected))
 }
@@ -82,11 +70,7 @@ fn wrong_tally(truth: &Truth<'_>, alert: &Alert<'_>) -> Option<String> {
         _ => alert.scope,
     };
     let moved = truth.scenario.hosts_with(Fault::MoveToGroup);
-    let widest = if scope & moved == 0 {
-        scope
-    } else {
-        scope | moved
-    };
+    let widest = if scope & moved == 0 { scope } else { scope | moved };
     let unwell = |facts: &Facts| alert.may_have_symptom(facts) | facts.maybe_unwell();
     let most = (widest & truth.believed(alert.written, DETECTION + DELIVERY, unwell)).count_ones();
     let dead = truth.always(before(alert.written, DETECTION + DELIVERY), |facts| {
@@ -95,11 +79,8 @@ fn wrong_tally(truth: &Truth<'_>, alert: &Alert<'_>) -> Option<String> {
     let is_plain = alert.notice.kind == "down"
         && scope & moved == 0
         && !alert.notice.scope.starts_with("network=");
-    let least = if is_plain {
-        (scope & dead & !truth.scenario.settings.elastic()).count_ones()
-    } else {
-        0
-    };
+    let least =
+        if is_plain { (scope & dead & !truth.scenario.settings.elastic()).count_ones() } else { 0 };
     let size = widest.count_ones();
     (total > size || down > total || down > most || down < least)
         .then(|| format!("says {tally:?}, but {least} to {most} of {size} are"))

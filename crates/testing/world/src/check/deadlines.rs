@@ -24,15 +24,9 @@ const REST: Seconds = 5 * MINUTE;
 const LATECOMER: Seconds = MINUTE;
 
 pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
-    let hosts = members(ALL).map(|host| DeadlineSubject {
-        host,
-        service: None,
-    });
+    let hosts = members(ALL).map(|host| DeadlineSubject { host, service: None });
     let services = members(*DATABASES).flat_map(|host| {
-        (0..SERVICES.len()).map(move |service| DeadlineSubject {
-            host,
-            service: Some(service),
-        })
+        (0..SERVICES.len()).map(move |service| DeadlineSubject { host, service: Some(service) })
     });
     let in_backoff = backoff::hosts(truth, alerts);
     let mut unannounced = vec![Unannounced::default(); truth.seconds.len()];
@@ -70,18 +64,12 @@ impl DeadlineSubject {
             Some(service) => facts.stopped[service] & !facts.maybe_down & !facts.maybe_unwatched,
             None => facts.down | facts.outvoted,
         };
-        has(
-            failing & facts.known & facts.watched & !facts.relisted,
-            self.host,
-        )
+        has(failing & facts.known & facts.watched & !facts.relisted, self.host)
     }
 
     fn may_fail(self, facts: &Facts) -> bool {
         let stopped = self.service.map_or(0, |service| facts.stopped[service]);
-        has(
-            facts.maybe_down | facts.maybe_unwatched | !facts.watched | stopped,
-            self.host,
-        )
+        has(facts.maybe_down | facts.maybe_unwatched | !facts.watched | stopped, self.host)
     }
 
     /// Also adds the host to `unannounced`, in each second in which it waits for a page.
@@ -105,11 +93,7 @@ impl DeadlineSubject {
                 }
                 last_trouble = now;
             }
-            downtime.streak = if self.fails(facts) {
-                downtime.streak + 1
-            } else {
-                0
-            };
+            downtime.streak = if self.fails(facts) { downtime.streak + 1 } else { 0 };
             if has(facts.excused, self.host) || facts.has_amnesia {
                 downtime = MinimumDowntime::default();
             }
@@ -118,21 +102,13 @@ impl DeadlineSubject {
             } else if has(facts.maybe_unwatched & facts.watched, self.host) {
                 downtime.allowance = downtime.allowance.max(UNWATCHED_ALLOWANCE);
             }
-            unlisted = if has(facts.listed_everywhere, self.host) {
-                0
-            } else {
-                unlisted + 1
-            };
+            unlisted = if has(facts.listed_everywhere, self.host) { 0 } else { unlisted + 1 };
             if unlisted >= REST || unlisted > 0 && may_move {
                 booted = now + REST;
             }
             let unrouted = |facts: &Facts| facts.unrouted & facts.watched;
-            let is_unknown = || {
-                has(
-                    truth.always(before(now, UNROUTED_DETECTION), unrouted),
-                    self.host,
-                )
-            };
+            let is_unknown =
+                || has(truth.always(before(now, UNROUTED_DETECTION), unrouted), self.host);
             if downtime.streak <= UNROUTED_DETECTION
                 || downtime.streak <= DETECTION && !is_unknown()
             {
@@ -145,28 +121,19 @@ impl DeadlineSubject {
             (downtime.total, downtime.idle) = (downtime.total + 1, 0);
             let is_unannounced = downtime.total > downtime.allowance
                 && now > booted
-                && !alerts
-                    .iter()
-                    .any(|alert| self.is_in(alert, truth, began, now));
+                && !alerts.iter().any(|alert| self.is_in(alert, truth, began, now));
             *unannounced[now as usize].of(self.service) |= Set::from(is_unannounced) << self.host;
-            let backoff = if has(in_backoff[now as usize], self.host) {
-                INCIDENT_BACKOFF
-            } else {
-                0
-            };
+            let backoff =
+                if has(in_backoff[now as usize], self.host) { INCIDENT_BACKOFF } else { 0 };
             // The restart that an agent announces for a failed check excuses no emergency.
             let announced = self.service.map_or(0, |_| settings.announced_time());
             let is_due =
                 downtime.total > announced.max(settings.incident_after.unwrap_or(0) + backoff);
-            downtime.overdue = if is_unannounced && is_due {
-                downtime.overdue + 1
-            } else {
-                0
-            };
+            downtime.overdue = if is_unannounced && is_due { downtime.overdue + 1 } else { 0 };
             if downtime.overdue > DELIVERY {
-                let service = self.service.map_or(String::new(), |service| {
-                    format!("{} on ", SERVICES[service])
-                });
+                let service = self
+                    .service
+                    .map_or(String::new(), |service| format!("{} on ", SERVICES[service]));
                 let (host, total) = (&HOSTS[self.host].name, clock_time(downtime.total));
                 let text =
                     format!("{service}{host} has been down for over {total}, and has no open page");
@@ -194,11 +161,8 @@ impl DeadlineSubject {
                 & *SWITCHES
                 & truth.ever(before(alert.written, DETECTION), |facts| facts.maybe_down)
                 != 0;
-        let latecomer = if alert.scope.count_ones() > 1 && (is_half || is_of_parent) {
-            LATECOMER
-        } else {
-            0
-        };
+        let latecomer =
+            if alert.scope.count_ones() > 1 && (is_half || is_of_parent) { LATECOMER } else { 0 };
         alert.is_page()
             && alert.is_open(now)
             && has(alert.hosts, self.host)

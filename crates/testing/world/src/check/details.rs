@@ -52,9 +52,7 @@ pub fn restarts(record: &Record, by: Restarter) -> Vec<(Seconds, Set)> {
         }
     };
     let starts = (orders.iter()).filter(|order| order.is_start() && order.body.incident.is_none());
-    starts
-        .map(|order| (order.received, with_label("target", &order.body.target)))
-        .collect()
+    starts.map(|order| (order.received, with_label("target", &order.body.target))).collect()
 }
 
 /// One message of an alert.
@@ -108,9 +106,7 @@ impl<'a> Details<'a> {
 
     fn wrong_service(&self) -> Option<String> {
         let works = |&service: &usize| self.may_lack(1 << service) & self.alert.hosts == 0;
-        let service = members(self.named)
-            .find(works)
-            .filter(|_| self.is_first())?;
+        let service = members(self.named).find(works).filter(|_| self.is_first())?;
         Some(format!("accuses {}, which works", SERVICES[service]))
     }
 
@@ -156,10 +152,8 @@ impl<'a> Details<'a> {
             0 if notice.is_about_services() => ALL_SERVICES,
             named => named,
         });
-        let (claimed, most) = (
-            notice.affected + notice.already_down(),
-            (alert.scope & lacking).count_ones(),
-        );
+        let (claimed, most) =
+            (notice.affected + notice.already_down(), (alert.scope & lacking).count_ones());
         if claimed > most {
             return Some(format!("counts {claimed} hosts, but at most {most} fail"));
         }
@@ -199,16 +193,9 @@ impl<'a> Details<'a> {
     fn wrong_drain(&self) -> Option<String> {
         let (truth, alert, claimed) = (self.truth, self.alert, self.notice.drained());
         let settings = truth.scenario.settings;
-        let by_service = if settings.service_rules && self.may_be_about(POSTGRES) {
-            ALL
-        } else {
-            0
-        };
-        let by_host = if settings.balancer {
-            with_label("team", "data")
-        } else {
-            0
-        };
+        let by_service =
+            if settings.service_rules && self.may_be_about(POSTGRES) { ALL } else { 0 };
+        let by_host = if settings.balancer { with_label("team", "data") } else { 0 };
         let samples =
             |hosts: &'a [Set]| hosts.iter().skip(self.now as usize).take(LAG as usize + 1);
         // Between two writes in close succession, a drain can begin and end unseen.
@@ -225,9 +212,8 @@ impl<'a> Details<'a> {
             && !is_blind(&self.record.drained);
         let drained = if is_exact {
             // `backends` does not show what only some monitors have dropped.
-            let dropped = samples(&self.record.backends).fold(0, |all, serving| {
-                all | if settings.monitors > 1 { ALL } else { !serving }
-            });
+            let dropped = samples(&self.record.backends)
+                .fold(0, |all, serving| all | if settings.monitors > 1 { ALL } else { !serving });
             by_host & dropped
                 | by_service & samples(&self.record.drained).fold(0, |all, hosts| all | hosts)
         } else {
@@ -240,9 +226,7 @@ impl<'a> Details<'a> {
             most = most.min(MAX_DRAINED);
         }
         if claimed > most {
-            return Some(format!(
-                "calls {claimed} hosts drained, but {most} are for it"
-            ));
+            return Some(format!("calls {claimed} hosts drained, but {most} are for it"));
         }
         // In a part of a scope, other incidents may have the drained hosts.
         let has_all = self.notice.affected == alert.hosts.count_ones();
@@ -257,11 +241,7 @@ impl<'a> Details<'a> {
     fn wrong_restarts(&self, by: Restarter) -> Option<String> {
         let (truth, alert) = (self.truth, self.alert);
         let ((times, hosts), words) = (self.notice.restarts(by), by.words());
-        if times > 0
-            && !by
-                .service()
-                .is_none_or(|service| self.may_be_about(service))
-        {
+        if times > 0 && !by.service().is_none_or(|service| self.may_be_about(service)) {
             return Some(format!("says \"{words}\", which was for another service"));
         }
         // A monitor that fails can record an attempt without making it.

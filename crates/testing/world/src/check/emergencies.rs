@@ -26,18 +26,9 @@ impl Unannounced {
 pub fn check(truth: &Truth<'_>, unannounced: &[Unannounced]) -> Vec<Violation> {
     let sites = [ALL & !*REMOTE, *REMOTE];
     let behind_parents = IN_RACK.map(|rack| rack & !*SWITCHES);
-    let groups_in_sites = sites
-        .map(|site| IN_GROUP.map(|group| group & site))
-        .concat();
-    let domains = [
-        &IN_GROUP[..],
-        &*IN_RACK,
-        &sites,
-        &behind_parents,
-        &groups_in_sites,
-        &[ALL],
-    ]
-    .concat();
+    let groups_in_sites = sites.map(|site| IN_GROUP.map(|group| group & site)).concat();
+    let domains =
+        [&IN_GROUP[..], &*IN_RACK, &sites, &behind_parents, &groups_in_sites, &[ALL]].concat();
     domains
         .into_iter()
         .filter_map(|domain| check_domain(truth, unannounced, domain))
@@ -49,10 +40,7 @@ fn check_domain(truth: &Truth<'_>, unannounced: &[Unannounced], domain: Set) -> 
     let is_group = IN_GROUP.contains(&domain);
     let min_hosts = if is_group { 2 } else { 3 };
     // A domain that dies as a whole owes a page for each host, even if a first one leaves few.
-    let first = truth
-        .seconds
-        .iter()
-        .position(|facts| facts.maybe_down & domain != 0)?;
+    let first = truth.seconds.iter().position(|facts| facts.maybe_down & domain != 0)?;
     let (mut is_lost, mut overdue) = (domain.count_ones() >= min_hosts, 0);
     for (now, facts) in (0..).zip(&truth.seconds).skip(first) {
         let members = domain & !facts.moved & !truth.scenario.settings.elastic();
@@ -69,20 +57,11 @@ fn check_domain(truth: &Truth<'_>, unannounced: &[Unannounced], domain: Set) -> 
             is_lost
                 || is_last
                 || waiting.count_ones()
-                    >= (working & !facts.in_maintenance)
-                        .count_ones()
-                        .max(min_hosts)
+                    >= (working & !facts.in_maintenance).count_ones().max(min_hosts)
         };
-        overdue = if waiting != 0 && is_emergency() {
-            overdue + 1
-        } else {
-            0
-        };
+        overdue = if waiting != 0 && is_emergency() { overdue + 1 } else { 0 };
         if overdue > DELIVERY {
-            let text = format!(
-                "half of a domain is down, and has no page: {}",
-                describe(waiting)
-            );
+            let text = format!("half of a domain is down, and has no page: {}", describe(waiting));
             return Some(Promise::EmergencyPages.broken(now, text));
         }
     }
@@ -106,11 +85,7 @@ fn check_service(
             let is_last = working == 0 && (*DATABASES & facts.listed_everywhere).count_ones() > 1;
             is_last || waiting.count_ones() >= (working & !facts.in_maintenance).count_ones().max(2)
         };
-        overdue = if waiting != 0 && is_emergency() {
-            overdue + 1
-        } else {
-            0
-        };
+        overdue = if waiting != 0 && is_emergency() { overdue + 1 } else { 0 };
         if overdue > DELIVERY {
             let (service, hosts) = (SERVICES[service], describe(waiting));
             let text = format!("{service} is down on half of its hosts, and has no page: {hosts}");

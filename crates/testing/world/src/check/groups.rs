@@ -17,15 +17,9 @@ const GROUP_WAIT: Seconds = 5 * MINUTE;
 
 pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
     let missed = (0..GROUPS.len()).filter_map(|group| check_shortage(truth, alerts, group));
-    let needless = alerts
-        .iter()
-        .filter_map(|alert| check_min_up_page(truth, alert));
+    let needless = alerts.iter().filter_map(|alert| check_min_up_page(truth, alert));
     let lost = (0..GROUPS.len()).filter_map(|group| check_last_hosts(truth, alerts, group));
-    missed
-        .chain(lost)
-        .chain(needless)
-        .chain(check_sharing(truth, alerts))
-        .collect()
+    missed.chain(lost).chain(needless).chain(check_sharing(truth, alerts)).collect()
 }
 
 fn check_shortage(truth: &Truth<'_>, alerts: &[Alert<'_>], group: usize) -> Option<Violation> {
@@ -45,11 +39,7 @@ fn check_shortage(truth: &Truth<'_>, alerts: &[Alert<'_>], group: usize) -> Opti
         short = if is_short(facts.down) { short + 1 } else { 0 };
         let dead = facts.dead & facts.known & facts.watched & !facts.relisted;
         let has_lists = facts.listed_everywhere != 0;
-        hopeless = if has_lists && is_short(dead) {
-            hopeless + 1
-        } else {
-            0
-        };
+        hopeless = if has_lists && is_short(dead) { hopeless + 1 } else { 0 };
         let after = min_up.map_or(GROUP_WAIT, |_| settings.incident_after.unwrap_or(0));
         let is_due = hopeless > after + DETECTION || short > after.max(GROUP_WAIT) + DETECTION;
         let covers = |alert: &Alert<'_>| {
@@ -60,11 +50,7 @@ fn check_shortage(truth: &Truth<'_>, alerts: &[Alert<'_>], group: usize) -> Opti
                     || alert.is_about_a_group()
                     || alert.notice.kind != "loss" && spare_hosts(truth, alert) & hosts == 0)
         };
-        overdue = if is_due && !alerts.iter().any(covers) {
-            overdue + 1
-        } else {
-            0
-        };
+        overdue = if is_due && !alerts.iter().any(covers) { overdue + 1 } else { 0 };
         if overdue > DELIVERY {
             let (name, time) = (GROUPS[group], clock_time(short));
             let text =
@@ -78,11 +64,7 @@ fn check_shortage(truth: &Truth<'_>, alerts: &[Alert<'_>], group: usize) -> Opti
 /// The death of the last hosts of an elastic group pages at once, even if it has paged for having
 /// too few.
 fn check_last_hosts(truth: &Truth<'_>, alerts: &[Alert<'_>], group: usize) -> Option<Violation> {
-    truth
-        .scenario
-        .settings
-        .min_up_of(group)
-        .filter(|&min| min > 0)?;
+    truth.scenario.settings.min_up_of(group).filter(|&min| min > 0)?;
     let (hosts, mut overdue) = (IN_GROUP[group], 0);
     let renamed = truth.scenario.hosts_with(Fault::RenameGroup);
     for (now, facts) in (0..).zip(&truth.seconds) {
@@ -94,16 +76,9 @@ fn check_last_hosts(truth: &Truth<'_>, alerts: &[Alert<'_>], group: usize) -> Op
                 && !alert.leaves_some_working()
         };
         let is_owed = facts.has_sound_majority && dead & hosts == hosts;
-        overdue = if is_owed && !alerts.iter().any(covers) {
-            overdue + 1
-        } else {
-            0
-        };
+        overdue = if is_owed && !alerts.iter().any(covers) { overdue + 1 } else { 0 };
         if overdue > DETECTION + DELIVERY {
-            let text = format!(
-                "all of group {} is dead, and no page says so",
-                GROUPS[group]
-            );
+            let text = format!("all of group {} is dead, and no page says so", GROUPS[group]);
             return Some(Promise::EmergencyPages.broken(now, text));
         }
     }
@@ -127,46 +102,28 @@ pub fn spare_hosts(truth: &Truth<'_>, alert: &Alert<'_>) -> Set {
         }
         Some(_) => working(truth, alert, group) > 0,
     };
-    (0..GROUPS.len())
-        .filter(is_spare)
-        .map(|group| IN_GROUP[group])
-        .sum()
+    (0..GROUPS.len()).filter(is_spare).map(|group| IN_GROUP[group]).sum()
 }
 
 /// A page for groups names none that has its `min_up`.
 fn check_min_up_page(truth: &Truth<'_>, alert: &Alert<'_>) -> Option<Violation> {
     (alert.notice.rule == "min_up" && spare_hosts(truth, alert) & alert.scope != 0).then(|| {
-        alert.breaks(
-            Promise::NoFalsePage,
-            alert.written,
-            "names a group that has enough hosts",
-        )
+        alert.breaks(Promise::NoFalsePage, alert.written, "names a group that has enough hosts")
     })
 }
 
 /// More than three groups of one owner that are due together, and in the same way, share a page.
 fn check_sharing(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Option<Violation> {
     let mut seen = BTreeMap::<_, u32>::new();
-    let mut pages = alerts
-        .iter()
-        .filter(|alert| alert.is_about_a_group() && alert.notice.total == 0);
+    let mut pages =
+        alerts.iter().filter(|alert| alert.is_about_a_group() && alert.notice.total == 0);
     let fourth = pages.find(|alert| {
         let notice = alert.notice;
-        let owner = notice
-            .labels
-            .get("team")
-            .filter(|_| truth.scenario.settings.owners);
-        let way = (
-            alert.leaves_some_working(),
-            notice.summary.contains("left healthy"),
-        );
+        let owner = notice.labels.get("team").filter(|_| truth.scenario.settings.owners);
+        let way = (alert.leaves_some_working(), notice.summary.contains("left healthy"));
         let count = seen.entry((alert.written, owner, way)).or_default();
         *count += 1;
         truth.is_calm(DETECTION..=alert.written) && *count > 3
     })?;
-    Some(fourth.breaks(
-        Promise::FewPages,
-        fourth.written,
-        "should share the page of another group",
-    ))
+    Some(fourth.breaks(Promise::FewPages, fourth.written, "should share the page of another group"))
 }

@@ -82,11 +82,7 @@ impl Comparison {
             // `min_up` counts the hosts on which every service works.
             && scenario.settings.min_up.is_none()
             && record.panic.is_none();
-        is_comparable.then_some(Self {
-            lasting,
-            alone,
-            start,
-        })
+        is_comparable.then_some(Self { lasting, alone, start })
     }
 
     /// Compares the records of the whole scenario and of [`Self::alone`].

@@ -11,9 +11,7 @@ use crate::{
 };
 
 pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
-    let pages = alerts
-        .iter()
-        .filter(|alert| alert.is_page() && alert.scope != 0);
+    let pages = alerts.iter().filter(|alert| alert.is_page() && alert.scope != 0);
     pages
         .filter(|alert| accused(truth, alert) == 0)
         .map(|alert| {
@@ -34,9 +32,8 @@ fn accused(truth: &Truth<'_>, alert: &Alert<'_>) -> Set {
         .events
         .iter()
         .filter(|event| matches!(event.fault, Fault::PowerOff | Fault::Shutdown));
-    let alone = deaths.fold(0, |all, event| {
-        all | event.hosts & !with_children(event.hosts & *SWITCHES)
-    });
+    let alone =
+        deaths.fold(0, |all, event| all | event.hosts & !with_children(event.hosts & *SWITCHES));
     let excused = truth.always(before(alert.written, DETECTION), |facts| {
         let absent = if alert.is_about_a_group() {
             alert.moved(facts) | !facts.listed_everywhere

@@ -9,23 +9,14 @@ use crate::fleet::SERVICES;
 
 pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
     let mut found = Vec::from_iter(check_total(truth, alerts));
-    for (index, alert) in alerts
-        .iter()
-        .enumerate()
-        .filter(|(_, alert)| alert.is_page())
-    {
+    for (index, alert) in alerts.iter().enumerate().filter(|(_, alert)| alert.is_page()) {
         let mut report = |at, text| found.push(alert.breaks(Promise::FewPages, at, text));
-        let earlier: Vec<_> = alerts[..index]
-            .iter()
-            .filter(|other| must_know(truth, other, alert))
-            .collect();
+        let earlier: Vec<_> =
+            alerts[..index].iter().filter(|other| must_know(truth, other, alert)).collect();
         if earlier.iter().any(|other| repeats(truth, other, alert)) {
             report(alert.written, "repeats a page, and nothing new has failed");
         } else if has_no_new_host(truth, &earlier, alert) {
-            report(
-                alert.written,
-                "pages only for hosts whose earlier page still holds",
-            );
+            report(alert.written, "pages only for hosts whose earlier page still holds");
         }
         let again = alert.starts[1..].iter().find(|message| message.is_page());
         if let Some(again) = again.filter(|message| truth.is_calm(alert.written..=message.received))
@@ -56,26 +47,17 @@ fn has_no_new_host(truth: &Truth<'_>, earlier: &[&Alert<'_>], alert: &Alert<'_>)
         .iter()
         .copied()
         .filter(|other| other.written < alert.written && has_same_symptom(other, alert));
-    let paged = alike
-        .clone()
-        .fold(0, |all, other| all | other.unresolved(truth, alert.written));
+    let paged = alike.clone().fold(0, |all, other| all | other.unresolved(truth, alert.written));
     // A page for hosts that have moved on says nothing about the group that they have left.
-    let left = if alert.is_about_a_group() {
-        alert.moved(truth.at(alert.written))
-    } else {
-        0
-    };
+    let left = if alert.is_about_a_group() { alert.moved(truth.at(alert.written)) } else { 0 };
     let suspects = alert.suspects(truth);
     // A zombie pages again for each further service.
     let has_further_service = |other: &Alert<'_>| {
-        let old = truth
-            .at(other.written.saturating_sub(DETECTION / 2))
-            .stopped;
+        let old = truth.at(other.written.saturating_sub(DETECTION / 2)).stopped;
         truth.during(other.written..=alert.written).any(|facts| {
             let stopped = facts.stopped.iter().zip(old);
-            stopped.fold(facts.misnamed | facts.replaced, |all, (new, old)| {
-                all | new & !old
-            }) & suspects
+            stopped.fold(facts.misnamed | facts.replaced, |all, (new, old)| all | new & !old)
+                & suspects
                 != 0
         })
     };
@@ -103,19 +85,11 @@ fn repeats(truth: &Truth<'_>, earlier: &Alert<'_>, alert: &Alert<'_>) -> bool {
         return false;
     }
     // A host of a shared scope that failed just before the first page may have missed it.
-    let margin = if alert.scope.count_ones() > 1 {
-        DETECTION + DELIVERY
-    } else {
-        0
-    };
+    let margin = if alert.scope.count_ones() > 1 { DETECTION + DELIVERY } else { 0 };
     let period = earlier.written.saturating_sub(margin)..=alert.written;
     let first = truth.at(earlier.written);
     let condition = |facts: &Facts| {
-        let unlisted = if facts.is_disturbed {
-            0
-        } else {
-            !facts.watched
-        };
+        let unlisted = if facts.is_disturbed { 0 } else { !facts.watched };
         let hosts = [
             facts.down,
             facts.maybe_down,
@@ -123,23 +97,13 @@ fn repeats(truth: &Truth<'_>, earlier: &Alert<'_>, alert: &Alert<'_>) -> bool {
             facts.known,
             unlisted,
             facts.readdressed & facts.maybe_dead,
-            if alert.is_about_a_group() {
-                facts.moved
-            } else {
-                0
-            },
+            if alert.is_about_a_group() { facts.moved } else { 0 },
         ];
-        (
-            hosts.map(|set| set & alert.hosts),
-            facts.stopped.map(|set| set & alert.hosts),
-        )
+        (hosts.map(|set| set & alert.hosts), facts.stopped.map(|set| set & alert.hosts))
     };
     // Hosts that fail in one second are one outage, so a single change within the margin is none.
     let conditions: Vec<_> = truth.during(period.clone()).map(condition).collect();
-    let changes = conditions
-        .windows(2)
-        .filter(|pair| pair[0] != pair[1])
-        .count();
+    let changes = conditions.windows(2).filter(|pair| pair[0] != pair[1]).count();
     let was_well = truth.at(*period.start()).maybe_unwell() & alert.hosts == 0;
     // Hosts that have announced a restart, or cannot be judged, are due at other times.
     let staggered =
@@ -165,8 +129,8 @@ fn check_total(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Option<Violation> {
     });
     let allowed = allowed.sum::<u32>() as usize;
     let excess = alerts.iter().filter(|alert| alert.is_page()).nth(allowed)?;
-    Some(Promise::FewPages.broken(
-        excess.written,
-        format!("these faults justify only {allowed} pages"),
-    ))
+    Some(
+        Promise::FewPages
+            .broken(excess.written, format!("these faults justify only {allowed} pages")),
+    )
 }

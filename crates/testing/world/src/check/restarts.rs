@@ -20,37 +20,25 @@ const AT_MOST_PERCENT: u32 = 30;
 pub fn check(truth: &Truth<'_>, messages: &[Message]) -> Vec<Violation> {
     let mut found = Vec::new();
     for &group in &*IN_GROUP {
-        let orders = messages
-            .iter()
-            .filter(|message| message.body.incident.is_none());
+        let orders = messages.iter().filter(|message| message.body.incident.is_none());
         let orders = orders.map(|message| (with_label("target", &message.body.target), message));
         let orders: Vec<_> = orders.filter(|(host, _)| host & group != 0).collect();
         found.extend(check_limit(truth, group, &orders));
         found.extend(check_coverage(truth, group, &orders));
     }
     let mut restarts: Vec<(Set, Seconds)> = Vec::new();
-    for order in messages
-        .iter()
-        .filter(|message| message.body.incident.is_none())
-    {
+    for order in messages.iter().filter(|message| message.body.incident.is_none()) {
         let (name, now) = (&order.body.target, order.received);
         let host = with_label("target", name);
         let mut report = |promise: Promise, text: &str| {
             found.push(promise.broken(now, format!("{name} {text}")));
         };
-        let last = restarts
-            .iter()
-            .rev()
-            .find(|restart| restart.0 == host)
-            .map(|restart| restart.1);
+        let last = restarts.iter().rev().find(|restart| restart.0 == host).map(|restart| restart.1);
         let is_same_outage = last.is_some_and(|last| {
             truth.always(last.saturating_sub(DETECTION / 2)..=now, |facts| facts.down) & host != 0
         });
         if order.is_recovery() && is_same_outage {
-            report(
-                Promise::TrueRecovery,
-                "is called up, but has not answered since its restart",
-            );
+            report(Promise::TrueRecovery, "is called up, but has not answered since its restart");
         }
         if !order.is_start() {
             continue;
@@ -59,16 +47,10 @@ pub fn check(truth: &Truth<'_>, messages: &[Message]) -> Vec<Violation> {
             report(Promise::NoFalseRestart, "is restarted, but was reachable");
         }
         if unsettled(truth, now) & host != 0 {
-            report(
-                Promise::NoFalseRestart,
-                "is restarted on unsettled evidence",
-            );
+            report(Promise::NoFalseRestart, "is restarted on unsettled evidence");
         }
         if truth.at(now).in_maintenance & host != 0 {
-            report(
-                Promise::NoRestartInMaintenance,
-                "is restarted during its maintenance",
-            );
+            report(Promise::NoRestartInMaintenance, "is restarted during its maintenance");
         }
         if is_same_outage && last.is_some_and(|last| !may_repeat(truth, host, last, now)) {
             report(Promise::OneRestart, "is restarted again in the same outage");
@@ -79,9 +61,7 @@ pub fn check(truth: &Truth<'_>, messages: &[Message]) -> Vec<Violation> {
 }
 
 fn may_repeat(truth: &Truth<'_>, host: Set, last: Seconds, now: Seconds) -> bool {
-    let unlisted = truth
-        .during(last..=now)
-        .filter(|facts| facts.listed_everywhere & host == 0);
+    let unlisted = truth.during(last..=now).filter(|facts| facts.listed_everywhere & host == 0);
     let is_forgotten = |facts: &Facts| facts.has_amnesia || facts.unrecognised & host != 0;
     // A host that was once taken for another has two records, and may return to the older one.
     let has_two_records = truth.ever(0..=last, |facts| facts.unrecognised) & host != 0;
@@ -95,9 +75,7 @@ fn may_repeat(truth: &Truth<'_>, host: Set, last: Seconds, now: Seconds) -> bool
 /// Returns on how many of these hosts a rule may act: at least one, but never the last.
 pub fn limit(group: Set) -> u32 {
     let size = group.count_ones();
-    (size * AT_MOST_PERCENT / 100)
-        .max(1)
-        .min(size.saturating_sub(1))
+    (size * AT_MOST_PERCENT / 100).max(1).min(size.saturating_sub(1))
 }
 
 /// No start takes a group beyond `at_most`. Each of the `orders` comes with its host.
@@ -122,9 +100,7 @@ fn check_limit(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> Opt
                 || (start.received..=now).any(|time| truth.is_calm(before(time, DELIVERY)));
             is_shared
                 && host & (moved | excused) == 0
-                && !truth
-                    .during(start.received..=now)
-                    .any(|facts| facts.has_amnesia)
+                && !truth.during(start.received..=now).any(|facts| facts.has_amnesia)
         });
         if host & moved == 0 && counted.count() as u32 > limit(group) {
             let text = format!("more than {} hosts of a group are restarted", limit(group));
@@ -140,11 +116,7 @@ fn check_coverage(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> 
     let (mut held, mut owed) = (0, Vec::new());
     for (now, facts) in (0..).zip(&truth.seconds) {
         while let Some((host, order)) = orders.next_if(|(_, order)| order.received <= now) {
-            held = if order.is_start() {
-                held | host
-            } else {
-                held & !host
-            };
+            held = if order.is_start() { held | host } else { held & !host };
         }
         let listed = group & facts.listed_everywhere & !facts.moved;
         let dead =
@@ -158,10 +130,7 @@ fn check_coverage(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> 
         let has_place = taken.count_ones() < limit(listed & !exempt);
         owed.push(if has_place { listed & dead & !held } else { 0 });
         // A rule waits for fresh pings after any gap, and after the recovery of another host.
-        let recent = owed
-            .iter()
-            .rev()
-            .take((2 * DETECTION + DELIVERY + 1) as usize);
+        let recent = owed.iter().rev().take((2 * DETECTION + DELIVERY + 1) as usize);
         if let Some(host) = members(recent.fold(group, |all, hosts| all & hosts)).next() {
             let text = format!("{} is dead, and is not restarted", HOSTS[host].name);
             return Some(Promise::DeathRestarts.broken(now, text));

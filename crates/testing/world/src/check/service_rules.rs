@@ -20,9 +20,8 @@ const RESTART_WAIT: Seconds = MINUTE;
 
 pub fn check(truth: &Truth<'_>, record: &Record) -> Vec<Violation> {
     let drains = (0..).zip(&record.drained);
-    let mut found: Vec<_> = drains
-        .filter_map(|(now, &drained)| check_drained(truth, now, drained))
-        .collect();
+    let mut found: Vec<_> =
+        drains.filter_map(|(now, &drained)| check_drained(truth, now, drained)).collect();
     for (now, host) in restarts(record, Restarter::ServiceRule) {
         let has_failed = |time| {
             let lacking = |facts: &Facts| facts.stopped[POSTGRES] | facts.maybe_down;
@@ -44,9 +43,8 @@ fn check_drained(truth: &Truth<'_>, now: Seconds, drained: Set) -> Option<Violat
         return None;
     }
     let lacking = |facts: &Facts| facts.stopped[POSTGRES] | facts.maybe_down;
-    let failed = truth.always(period(), |facts| {
-        facts.stopped[POSTGRES] & facts.known & !facts.maybe_down
-    });
+    let failed =
+        truth.always(period(), |facts| facts.stopped[POSTGRES] & facts.known & !facts.maybe_down);
     let rivals = *DATABASES & truth.ever(before(now, DEADLINE + DETECTION), lacking);
     // A drained host that flaps stays out for a while.
     let healthy = !truth.ever(0..=now, lacking);
@@ -54,29 +52,13 @@ fn check_drained(truth: &Truth<'_>, now: Seconds, drained: Set) -> Option<Violat
     let has_deaths =
         truth.ever(before(now, 5 * MINUTE), |facts| facts.maybe_down) & *DATABASES != 0;
     let (promise, hosts, text) = if drained & healthy != 0 {
-        (
-            Promise::NoFalseDrain,
-            drained & healthy,
-            "is drained, but postgres works there",
-        )
+        (Promise::NoFalseDrain, drained & healthy, "is drained, but postgres works there")
     } else if failed == *DATABASES && !has_deaths {
-        (
-            Promise::NoFalseDrain,
-            drained,
-            "is drained, although postgres works nowhere",
-        )
+        (Promise::NoFalseDrain, drained, "is drained, although postgres works nowhere")
     } else if drained.count_ones() > MAX_DRAINED && truth.scenario.settings.monitors == 1 {
-        (
-            Promise::NoFalseDrain,
-            drained,
-            "is drained, which exceeds at_most",
-        )
+        (Promise::NoFalseDrain, drained, "is drained, which exceeds at_most")
     } else if rivals.count_ones() <= MAX_DRAINED && !has_deaths {
-        (
-            Promise::FailureDrains,
-            failed & !drained,
-            "lacks postgres, and is not drained",
-        )
+        (Promise::FailureDrains, failed & !drained, "lacks postgres, and is not drained")
     } else {
         return None;
     };

@@ -73,21 +73,12 @@ fn each_detail_of_a_page_must_be_true() {
     ] {
         breaks(reword(&record, old, new), text);
     }
-    breaks(
-        changed(&record, |record| notice(record).affected = 2),
-        "counts 2 hosts",
-    );
+    breaks(changed(&record, |record| notice(record).affected = 2), "counts 2 hosts");
     for (down, text) in [(12, "but 1 to 1 are"), (0, "but 1 to 1 are")] {
         let tally = format!("now {down} of 12 down in db");
-        breaks(
-            changed(&record, |record| notice(record).tally = tally),
-            text,
-        );
+        breaks(changed(&record, |record| notice(record).tally = tally), text);
     }
-    breaks(
-        changed(&record, |record| record.drained[100..].fill(0)),
-        "calls 1 hosts drained",
-    );
+    breaks(changed(&record, |record| record.drained[100..].fill(0)), "calls 1 hosts drained");
 }
 
 #[test]
@@ -114,14 +105,8 @@ fn rules_of_a_service_must_act_only_on_its_failure() {
 
 #[test]
 fn check_that_fails_on_half_of_its_hosts_must_page_despite_on_failure() {
-    let silence = Record {
-        length: 200,
-        ..Record::default()
-    };
-    for (hosts, expected) in [
-        ("site=fra", &[Promise::EmergencyPages][..]),
-        ("rack=r1", &[]),
-    ] {
+    let silence = Record { length: 200, ..Record::default() };
+    for (hosts, expected) in [("site=fra", &[Promise::EmergencyPages][..]), ("rack=r1", &[])] {
         let settings = "report=after-timeout on_failure=true";
         let scenario = format!("{settings}\n00:40 stop-postgres {hosts} for=02:00");
         let found = all(&scenario.parse().unwrap(), &silence);

@@ -26,9 +26,7 @@ fn behind_returned_switch(truth: &Truth<'_>, time: Seconds, now: Seconds) -> Set
     let switches = *SWITCHES
         & truth.always(before(time - 1, DETECTION), |facts| facts.dead)
         & truth.always(time..=now, |facts| !facts.maybe_down)
-        & truth.always(time - DETECTION..=now, |facts| {
-            facts.listed_everywhere & !facts.relisted
-        });
+        & truth.always(time - DETECTION..=now, |facts| facts.listed_everywhere & !facts.relisted);
     with_children(switches) & !switches
 }
 

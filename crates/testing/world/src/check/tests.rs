@@ -5,9 +5,7 @@ use crate::{messages::Message, play::play, scenario::Scenario};
 
 #[test]
 fn checker_notices_each_broken_promise() {
-    let scenario = "resolve_after=00:30\n00:40 power-off web-1 for=02:00"
-        .parse()
-        .unwrap();
+    let scenario = "resolve_after=00:30\n00:40 power-off web-1 for=02:00".parse().unwrap();
     let mut record = play(&scenario);
     // Some cases leave out the restart, so no message may report it.
     for notice in (record.messages.iter_mut()).filter_map(|message| message.body.incident.as_mut())
@@ -17,19 +15,13 @@ fn checker_notices_each_broken_promise() {
     let broken = |messages: &[&Message]| -> Vec<_> {
         let mut record = record.clone();
         record.messages = messages.iter().copied().cloned().collect();
-        all(&scenario, &record)
-            .iter()
-            .map(|violation| violation.promise)
-            .collect()
+        all(&scenario, &record).iter().map(|violation| violation.promise).collect()
     };
     let [restart, page, release, resolve] = &record.messages[..] else {
         panic!("{record:#?}");
     };
     let at = |message: &Message, seconds: u32| {
-        let mut moved = Message {
-            received: seconds,
-            ..message.clone()
-        };
+        let mut moved = Message { received: seconds, ..message.clone() };
         moved.body.time = format!("2024-01-01T00:{:02}:{:02}Z", seconds / 60, seconds % 60);
         moved
     };
@@ -45,28 +37,13 @@ fn checker_notices_each_broken_promise() {
     let cases: [(&[&Message], _); 13] = [
         (&[], Promise::OutagePages),
         (&[&at(page, 95), resolve], Promise::OutagePages),
-        (
-            &[restart, page, &at(resolve, 150), release],
-            Promise::TrueRecovery,
-        ),
-        (
-            &[restart, page, &at(release, 150), resolve],
-            Promise::TrueRecovery,
-        ),
+        (&[restart, page, &at(resolve, 150), release], Promise::TrueRecovery),
+        (&[restart, page, &at(release, 150), resolve], Promise::TrueRecovery),
         (&[&at(page, 30), resolve], Promise::NoFalsePage),
-        (
-            &[&at(restart, 30), page, release, resolve],
-            Promise::NoFalseRestart,
-        ),
-        (
-            &[restart, page, &at(restart, 90), release, resolve],
-            Promise::OneRestart,
-        ),
+        (&[&at(restart, 30), page, release, resolve], Promise::NoFalseRestart),
+        (&[restart, page, &at(restart, 90), release, resolve], Promise::OneRestart),
         (&[page, &at(page, 90), resolve], Promise::FewPages),
-        (
-            &[page, &second_page, resolve, &second_end],
-            Promise::FewPages,
-        ),
+        (&[page, &second_page, resolve, &second_end], Promise::FewPages),
         (&[&inflated, resolve], Promise::TrueCounts),
         (&[page, resolve], Promise::DeathRestarts),
         (&[restart, page, release], Promise::AlertsEnd),
@@ -139,11 +116,7 @@ fn backoff_must_end_after_ten_quiet_minutes() {
 #[test]
 fn maintenance_must_hold_after_a_kill() {
     let judged = format!("{ONE_DEATH}\n00:20 maintenance db-1 for=02:00\n00:25 kill for=00:01");
-    assert_breaks(
-        ONE_DEATH,
-        &judged,
-        &[Promise::NoRestartInMaintenance, Promise::NoFalsePage],
-    );
+    assert_breaks(ONE_DEATH, &judged, &[Promise::NoRestartInMaintenance, Promise::NoFalsePage]);
 }
 
 #[test]
@@ -164,11 +137,7 @@ fn page_of_a_host_does_not_excuse_the_recovery_of_its_service() {
 #[test]
 fn one_signed_reply_must_prevent_page_and_restart() {
     let judged = "monitors=3\n00:40 blackhole db-1 on=1,2 for=00:40";
-    assert_breaks(
-        ONE_DEATH,
-        judged,
-        &[Promise::NoFalsePage, Promise::NoFalseRestart],
-    );
+    assert_breaks(ONE_DEATH, judged, &[Promise::NoFalsePage, Promise::NoFalseRestart]);
 }
 
 #[test]

@@ -98,10 +98,11 @@ impl Facts {
 
     /// Returns the hosts that may have an outage, or a service that has one.
     pub fn maybe_failing(&self) -> Set {
-        self.stopped.iter().fold(
-            self.maybe_down | self.maybe_unwatched | self.misnamed,
-            |all, stopped| all | stopped,
-        )
+        self.stopped
+            .iter()
+            .fold(self.maybe_down | self.maybe_unwatched | self.misnamed, |all, stopped| {
+                all | stopped
+            })
     }
 }
 
@@ -113,10 +114,7 @@ pub struct Truth<'a> {
 impl<'a> Truth<'a> {
     pub fn new(scenario: &'a Scenario, length: Seconds) -> Self {
         let states: Vec<_> = (0..=length).map(|now| State::at(scenario, now)).collect();
-        let mut truth = Self {
-            scenario,
-            seconds: Vec::new(),
-        };
+        let mut truth = Self { scenario, seconds: Vec::new() };
         let (mut known, mut memories) = (0, vec![Memory::default(); scenario.settings.monitors]);
         // The hosts that have answered under their own names, as far as the monitors remember.
         let mut matched = 0;
@@ -143,18 +141,13 @@ impl<'a> Truth<'a> {
             if facts.is_disturbed {
                 // A restart keeps only the matches of dead hosts, and a new observer has none.
                 let dead = truth.always(before(now, DETECTION), |facts| facts.dead);
-                matched &= if settings.observers.is_some() {
-                    0
-                } else {
-                    dead
-                };
+                matched &= if settings.observers.is_some() { 0 } else { dead };
             }
             facts.down &= matched | !facts.replaced;
             facts.dead &= facts.down;
             truth.seconds.push(facts);
-            let remember = filter(settings.all_monitors(), |monitor| {
-                !memories[monitor].has_forgotten
-            });
+            let remember =
+                filter(settings.all_monitors(), |monitor| !memories[monitor].has_forgotten);
             if facts.has_amnesia && !settings.is_majority(remember) {
                 known = 0;
             } else if now >= DETECTION {
@@ -175,11 +168,7 @@ impl<'a> Truth<'a> {
                 truth.seconds[now as usize].excused |= with_children(facts.excused & cutting);
             }
         }
-        for event in scenario
-            .events
-            .iter()
-            .filter(|event| event.fault == Fault::Maintenance)
-        {
+        for event in scenario.events.iter().filter(|event| event.fault == Fault::Maintenance) {
             for number in 0..event.times {
                 let start = event.start + number * (event.length + event.gap);
                 truth.add_window(event.hosts, start..=start + event.length - 1, &states);
@@ -226,8 +215,7 @@ impl<'a> Truth<'a> {
     }
 
     pub fn always(&self, period: RangeInclusive<Seconds>, hosts: impl Fn(&Facts) -> Set) -> Set {
-        self.during(period)
-            .fold(ALL, |all, facts| all & hosts(facts))
+        self.during(period).fold(ALL, |all, facts| all & hosts(facts))
     }
 
     pub fn is_calm(&self, period: RangeInclusive<Seconds>) -> bool {
@@ -285,20 +273,13 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
     let (settings, state) = (scenario.settings, &recent[recent.len() - 1]);
     let lists = |monitor: &MonitorState| monitor.lists.unwrap_or_default();
     let any = |of: &dyn Fn(&MonitorState) -> Set| {
-        state
-            .monitors
-            .iter()
-            .fold(0, |all, monitor| all | of(monitor))
+        state.monitors.iter().fold(0, |all, monitor| all | of(monitor))
     };
     let all = |of: &dyn Fn(&MonitorState) -> Set| ALL & !any(&|monitor| !of(monitor));
     let lately = |of: &dyn Fn(&State) -> Set| recent.iter().fold(0, |all, old| all | of(old));
 
     let by_name = any(&|monitor| lists(monitor).by_name);
-    let lacks_dns = |old: &State| {
-        old.monitors
-            .iter()
-            .any(|monitor| monitor.has(Fault::LoseUplink))
-    };
+    let lacks_dns = |old: &State| old.monitors.iter().any(|monitor| monitor.has(Fault::LoseUplink));
     let unresolved = by_name & lately(&|old| if lacks_dns(old) { ALL } else { old.without_dns });
     // A monitor keeps the last address of a name until DNS gives it another.
     let cached = by_name & lately(&|old| old.addresses.differences(state.addresses))
@@ -308,16 +289,11 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
     let has_uplinks =
         settings.is_majority(state.monitors_where(|monitor| !monitor.has(Fault::LoseUplink)));
 
-    let sound = filter(settings.all_monitors(), |monitor| {
-        is_sound(scenario, now, monitor)
-    });
+    let sound = filter(settings.all_monitors(), |monitor| is_sound(scenario, now, monitor));
     let has_sound_majority = settings.is_majority(sound);
     let watched = members(sound).fold(0, |watched, one| {
-        let alike: Vec<_> = state
-            .monitors
-            .iter()
-            .map(|monitor| alike(monitor, &state.monitors[one]))
-            .collect();
+        let alike: Vec<_> =
+            state.monitors.iter().map(|monitor| alike(monitor, &state.monitors[one])).collect();
         watched
             | filter(ALL & !watched, |host| {
                 settings.is_majority(filter(sound, |monitor| alike[monitor] >> host & 1 == 1))
@@ -329,9 +305,7 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
     let votes = Votes::count(settings, recent, sound, listed_everywhere);
 
     // A monitor takes a moment to read a changed list.
-    let unread = recent[recent.len().saturating_sub(2)]
-        .addresses
-        .differences(state.addresses);
+    let unread = recent[recent.len().saturating_sub(2)].addresses.differences(state.addresses);
     // Another host's replies count, unless they carry a name that is listed at that address.
     let misaddressed = cached | any(&|monitor| state.misaddressed(monitor));
     let replaced_by = |hosts: Set| {
@@ -344,11 +318,7 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
         | (misaddressed | unread) & heirs(scenario.hosts_with(Fault::ReuseAddress));
     let silent = (state.silent | all(&|monitor| monitor.blackholed)) & !masked;
     let undecided = unrouted | votes.maybe_undecided;
-    let maybe_dead = if has_uplinks {
-        state.silent | cached | votes.maybe_dead
-    } else {
-        ALL
-    };
+    let maybe_dead = if has_uplinks { state.silent | cached | votes.maybe_dead } else { ALL };
     Facts {
         down: silent | all(&MonitorState::cut_off) & !masked,
         dead: silent & !state.restarting & !undecided & !unresolved,
@@ -398,10 +368,7 @@ fn is_sound(scenario: &Scenario, now: Seconds, monitor: usize) -> bool {
 
 /// Returns the hosts that two monitors list under the same group and name.
 fn alike(one: &MonitorState, other: &MonitorState) -> Set {
-    let (a, b) = (
-        one.lists.unwrap_or_default(),
-        other.lists.unwrap_or_default(),
-    );
+    let (a, b) = (one.lists.unwrap_or_default(), other.lists.unwrap_or_default());
     let differ =
         (a.renamed ^ b.renamed) | (a.moved ^ b.moved) | (one.groups.renamed ^ other.groups.renamed);
     a.listed & b.listed & !differ
@@ -427,11 +394,8 @@ impl Memory {
         if !monitor.is_running() {
             return;
         }
-        self.unsaved = if monitor.has(Fault::FullDisk) {
-            MINUTE
-        } else {
-            self.unsaved.saturating_sub(1)
-        };
+        self.unsaved =
+            if monitor.has(Fault::FullDisk) { MINUTE } else { self.unsaved.saturating_sub(1) };
         let last = std::mem::replace(&mut self.state, *monitor);
         let (old, new) = (self.entries, monitor.lists.unwrap_or_default());
         let moved = old.addresses.differences(new.addresses) | (old.by_name ^ new.by_name);

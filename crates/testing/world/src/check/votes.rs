@@ -46,23 +46,15 @@ impl Votes {
                 || count(&|monitor| !has(sound, monitor) || has(unreached[monitor], host))
                     >= observers
         });
-        let outvoted = filter(disputed, |host| {
-            count(&|monitor| has(missed[monitor], host)) > observers / 2
+        let outvoted =
+            filter(disputed, |host| count(&|monitor| has(missed[monitor], host)) > observers / 2);
+        let signed =
+            state.monitors.iter().fold(*DATABASES, |all, monitor| all & !monitor.groups.by_tcp);
+        let missed_by_all =
+            filter(disputed, |host| count(&|monitor| !has(missed[monitor], host)) == 0);
+        let doubted = filter(disputed & *SWITCHES & !missed_by_all & !state.silent, |host| {
+            2 * count(&|monitor| !has(sound, monitor) || has(missed[monitor], host)) >= observers
         });
-        let signed = state
-            .monitors
-            .iter()
-            .fold(*DATABASES, |all, monitor| all & !monitor.groups.by_tcp);
-        let missed_by_all = filter(disputed, |host| {
-            count(&|monitor| !has(missed[monitor], host)) == 0
-        });
-        let doubted = filter(
-            disputed & *SWITCHES & !missed_by_all & !state.silent,
-            |host| {
-                2 * count(&|monitor| !has(sound, monitor) || has(missed[monitor], host))
-                    >= observers
-            },
-        );
         let must_page = filter(outvoted & alike & !*DATABASES, |host| {
             let may_reach = |number: usize| {
                 let monitor = &state.monitors[number];

@@ -49,10 +49,7 @@ struct Agent {
 
 enum Service {
     Plain(BeatSequence),
-    Checked {
-        logic: Box<SimulatedService>,
-        interval: Seconds,
-    },
+    Checked { logic: Box<SimulatedService>, interval: Seconds },
 }
 
 impl Agents {
@@ -108,10 +105,7 @@ impl Agent {
         Self {
             host,
             is_renamed,
-            health: HostHealth {
-                health: HEALTH_UNKNOWN,
-                boot,
-            },
+            health: HostHealth { health: HEALTH_UNKNOWN, boot },
             services: SERVICES.map(start),
         }
     }
@@ -130,11 +124,7 @@ impl Agent {
                     // A restart takes a second. Only the scenario decides whether it helps.
                     logic.end_restart();
                     if is_due(*interval) && logic.record_check(check(&world.state, host, number)) {
-                        world.agent_restarts.push(Restart {
-                            at: now,
-                            host,
-                            service: number,
-                        });
+                        world.agent_restarts.push(Restart { at: now, host, service: number });
                     }
                     for message in logic.messages(is_due(BEAT_INTERVAL), self.health) {
                         send(world, host, message);

@@ -64,10 +64,7 @@ unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, result: *mut libc::ti
             return unsafe { libc::syscall(libc::SYS_clock_gettime, clock, result) } as c_int;
         }
     };
-    let time = libc::timespec {
-        tv_sec: time.as_secs() as _,
-        tv_nsec: time.subsec_nanos().into(),
-    };
+    let time = libc::timespec { tv_sec: time.as_secs() as _, tv_nsec: time.subsec_nanos().into() };
     // SAFETY: the caller passes a writable timespec.
     unsafe { result.write(time) };
     0
@@ -83,9 +80,7 @@ unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_uint
     let bytes: Vec<u8> = random(|random| (0..length).map(|_| random.random()).collect());
     // SAFETY: the caller passes `length` writable bytes.
     unsafe {
-        buffer
-            .cast::<u8>()
-            .copy_from_nonoverlapping(bytes.as_ptr(), length);
+        buffer.cast::<u8>().copy_from_nonoverlapping(bytes.as_ptr(), length);
     }
     length as isize
 }

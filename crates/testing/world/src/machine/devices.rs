@@ -34,9 +34,7 @@ pub fn all(
         Box::new(SimulatedEngines(Arc::new(move |observed| {
             Box::new(WorldEngine::new(own, engine.clone(), observed))
         }))),
-        Box::new(SimulatedDns(Arc::new(move |name| {
-            dns.lock().look_up(own, name)
-        }))),
+        Box::new(SimulatedDns(Arc::new(move |name| dns.lock().look_up(own, name)))),
         Box::new(SimulatedServer(Arc::new(move |body| {
             let mut world = pager.lock();
             let arrives = world.state.monitors[own].reaches_pager();
@@ -69,9 +67,7 @@ impl World {
 
     fn look_up(&self, monitor: usize, name: &str) -> LookupResult {
         if self.state.monitors[monitor].has(Fault::LoseUplink) {
-            return Err(Unresolved::NoAnswer(
-                "no answer from the name server".into(),
-            ));
+            return Err(Unresolved::NoAnswer("no answer from the name server".into()));
         }
         let hosts = fleet::select(name.trim_end_matches(DOMAIN)) & !self.state.without_dns;
         let host = members(hosts).next().ok_or(Unresolved::NoSuchName)?;

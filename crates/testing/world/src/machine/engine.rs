@@ -39,12 +39,7 @@ pub struct WorldEngine {
 impl WorldEngine {
     pub fn new(monitor: usize, world: SharedWorld, observed: Arc<Observed>) -> Self {
         world.lock().sockets[monitor].beats = Some(Vec::new());
-        Self {
-            monitor,
-            world,
-            observed,
-            connections: VecDeque::new(),
-        }
+        Self { monitor, world, observed, connections: VecDeque::new() }
     }
 }
 
@@ -56,10 +51,7 @@ fn receive_pong(
     seq: u32,
     name: &str,
 ) -> bool {
-    let settings = Settings {
-        rows: u32::MAX,
-        ..Settings::default()
-    };
+    let settings = Settings { rows: u32::MAX, ..Settings::default() };
     let message = Message {
         session: short_identity(name),
         ..Message::ping(target.0, seq, settings.epoch, 0).pong(HEALTH_UNKNOWN, 0, 0, 0)
@@ -102,29 +94,15 @@ impl Engine for WorldEngine {
             if left && port == TCP_PORT {
                 self.observed.target_states.count_ping(target);
                 let result = if answers {
-                    ConnectionResult::Answered {
-                        rtt: RTT_NS.into(),
-                        status: None,
-                    }
+                    ConnectionResult::Answered { rtt: RTT_NS.into(), status: None }
                 } else {
                     ConnectionResult::Silent
                 };
-                let ended = EndedConnection {
-                    target,
-                    seq,
-                    at,
-                    result,
-                    redirected_to: None,
-                };
+                let ended = EndedConnection { target, seq, at, result, redirected_to: None };
                 let timeout = u64::from(class.timeout_ns);
                 self.connections.push_back((at + timeout, ended));
             }
-            departures.push(Departure {
-                target,
-                seq,
-                at,
-                left,
-            });
+            departures.push(Departure { target, seq, at, left });
             false
         });
         Ok(())
@@ -150,13 +128,7 @@ impl Engine for WorldEngine {
     }
 
     fn ended_connections(&mut self) -> Result<Vec<EndedConnection>, EngineError> {
-        let count = self
-            .connections
-            .partition_point(|(end, _)| *end <= clock::monotonic());
-        Ok(self
-            .connections
-            .drain(..count)
-            .map(|(_, ended)| ended)
-            .collect())
+        let count = self.connections.partition_point(|(end, _)| *end <= clock::monotonic());
+        Ok(self.connections.drain(..count).map(|(_, ended)| ended).collect())
     }
 }

@@ -62,10 +62,7 @@ pub fn write_config(folder: &Path, scenario: &Scenario, groups: GroupSettings) {
             json!({"name": name, "trigger": "incidents", "severities": ["critical"], "command": command})
         });
         failover["groups"] = json!([group("db", groups)["name"]]);
-        config["actions"]
-            .as_array_mut()
-            .unwrap()
-            .extend([sms, failover]);
+        config["actions"].as_array_mut().unwrap().extend([sms, failover]);
     }
     if settings.balancer {
         let template = "{% for host in targets %}{{ host.target }} {% endfor %}";
@@ -83,12 +80,7 @@ pub fn write_config(folder: &Path, scenario: &Scenario, groups: GroupSettings) {
     }
     if settings.monitors > 1 {
         write(folder, "cluster-key", "000102030405060708090a0b0c0d0e0f");
-        let address = |number| {
-            (
-                monitor_name(number),
-                format!("192.0.2.{}", number + 1).into(),
-            )
-        };
+        let address = |number| (monitor_name(number), format!("192.0.2.{}", number + 1).into());
         config["cluster"] = json!({
             "monitors": (0..settings.monitors).map(address).collect::<Map<_, _>>(),
             "observers": settings.observers.unwrap_or(settings.monitors),
@@ -125,23 +117,20 @@ pub fn agent_services(settings: Settings) -> Vec<ServiceConfig> {
         return Vec::new();
     };
     let (interval, timeout) = report.check_times();
-    let services = SERVICES
-        .into_iter()
-        .zip(CHECKS)
-        .filter_map(|(name, check)| {
-            let mut service = json!({
-                "name": name, "check": {"command": [check?.0]},
-                "interval": format!("{interval}s"), "timeout": format!("{timeout}s"),
-            });
-            if settings.on_failure {
-                service["on_failure"] = json!({
-                    "restart": format!("{name}.service"),
-                    "failures": Settings::RESTART_AFTER / interval,
-                    "wait": format!("{}s", Settings::RESTART_AFTER),
-                });
-            }
-            Some(service)
+    let services = SERVICES.into_iter().zip(CHECKS).filter_map(|(name, check)| {
+        let mut service = json!({
+            "name": name, "check": {"command": [check?.0]},
+            "interval": format!("{interval}s"), "timeout": format!("{timeout}s"),
         });
+        if settings.on_failure {
+            service["on_failure"] = json!({
+                "restart": format!("{name}.service"),
+                "failures": Settings::RESTART_AFTER / interval,
+                "wait": format!("{}s", Settings::RESTART_AFTER),
+            });
+        }
+        Some(service)
+    });
     let config = json!({
         "host": "any", "monitors": ["192.0.2.1"], "report": report.name(),
         "services": services.collect::<Value>(),
@@ -155,9 +144,7 @@ pub fn agent_services(settings: Settings) -> Vec<ServiceConfig> {
 /// Returns the hosts that a rule has written to a file.
 pub fn read_hosts(file: &Path) -> Set {
     let text = fs::read_to_string(file).unwrap_or_default();
-    let hosts = text
-        .split_whitespace()
-        .map(|name| fleet::with_label("target", name));
+    let hosts = text.split_whitespace().map(|name| fleet::with_label("target", name));
     hosts.fold(0, |all, host| all | host)
 }
 
@@ -194,9 +181,7 @@ pub fn write_lists(folder: &Path, lists: Option<Lists>) {
             _ => fleet::with_label("group", group) & !lists.moved,
         };
         let entries = members(hosts & lists.listed).map(|host| entry(host, lists));
-        let entries = members(hosts & lists.namesakes)
-            .map(namesake)
-            .chain(entries);
+        let entries = members(hosts & lists.namesakes).map(namesake).chain(entries);
         write(folder, &file, &entries.collect::<Value>().to_string());
     }
 }

@@ -14,11 +14,7 @@ const TUNNEL: InterfaceIndex = InterfaceIndex(4);
 
 /// Returns the interface that leads to some hosts of one site.
 pub fn interface(hosts: Set) -> InterfaceIndex {
-    if hosts & *REMOTE == 0 {
-        ETHERNET
-    } else {
-        TUNNEL
-    }
+    if hosts & *REMOTE == 0 { ETHERNET } else { TUNNEL }
 }
 
 /// Returns the links and routes of a monitor, which were `old` before.
@@ -27,20 +23,12 @@ pub fn network(state: &MonitorState, old: &Network) -> Network {
     let routed = racks.filter(|(_, hosts)| state.unrouted & **hosts == 0);
     let route = |(rack, &hosts): (usize, _)| {
         let (site, interface) = (rack / 2, interface(hosts).0);
-        (
-            format!("10.{site}.{rack}.0/24"),
-            interface,
-            format!("10.{site}.255.1"),
-        )
+        (format!("10.{site}.{rack}.0/24"), interface, format!("10.{site}.255.1"))
     };
     let routes: Vec<_> = routed.map(route).collect();
-    let routes = routes
-        .iter()
-        .map(|(to, by, gateway)| (&**to, *by, Some(&**gateway)));
+    let routes = routes.iter().map(|(to, by, gateway)| (&**to, *by, Some(&**gateway)));
     let mut network = testing::network(&routes.collect::<Vec<_>>());
-    network
-        .links
-        .retain(|link| [ETHERNET, TUNNEL].contains(&link.index));
+    network.links.retain(|link| [ETHERNET, TUNNEL].contains(&link.index));
     let [ethernet, tunnel] = &mut network.links[..] else {
         unreachable!("the sample has both links");
     };

@@ -44,20 +44,14 @@ impl World {
     /// Tells each monitor which of the others are there.
     pub fn gossip(&mut self) {
         let (state, now) = (&self.state, clock::seconds());
-        let listens = self
-            .sockets
-            .each_ref()
-            .map(|sockets| sockets.peers.is_some());
+        let listens = self.sockets.each_ref().map(|sockets| sockets.peers.is_some());
         for (number, sockets) in self.sockets.iter_mut().enumerate() {
             let listener = sockets.peers.as_mut();
             let Some(listener) = listener.filter(|_| state.monitors[number].is_running()) else {
                 continue;
             };
-            for (peer, other) in state
-                .monitors
-                .iter()
-                .enumerate()
-                .filter(|(peer, _)| *peer != number)
+            for (peer, other) in
+                state.monitors.iter().enumerate().filter(|(peer, _)| *peer != number)
             {
                 let is_connected = state.are_connected(number, peer);
                 let is_direct = is_connected && listens[peer] && other.is_running();
@@ -100,11 +94,7 @@ impl Peers {
         let sockets = &mut self.world.lock().sockets;
         let (pipe, inbox) = mpsc::unbounded_channel();
         let (pipe, peer) = (Arc::new(pipe), sockets[to].peers.as_ref()?);
-        let incoming = Incoming {
-            key,
-            inbox,
-            message: Vec::new(),
-        };
+        let incoming = Incoming { key, inbox, message: Vec::new() };
         peer.accept.send((self.own, Box::new(incoming))).ok()?;
         let outgoing = Outgoing {
             key,
@@ -158,12 +148,9 @@ impl PeerStream for Outgoing {
     fn send<'a>(&'a mut self, message: &'a [u8]) -> BoxFuture<'a, anyhow::Result<()>> {
         Box::pin(async move {
             let (from, to) = (self.peers.own, self.to);
-            self.peers
-                .retransmit_until(|world| world.state.votes_pass(from, to))
-                .await;
+            self.peers.retransmit_until(|world| world.state.votes_pass(from, to)).await;
             let pipe = self.receiver.upgrade().and(self.pipe.upgrade());
-            pipe.and_then(|pipe| pipe.send(message.to_vec()).ok())
-                .context("connection reset")
+            pipe.and_then(|pipe| pipe.send(message.to_vec()).ok()).context("connection reset")
         })
     }
 

@@ -52,10 +52,7 @@ impl Process {
         // Without the driver for I/O, a task that opens a real socket panics.
         let runtime = Builder::new_current_thread().enable_time().build();
         Self {
-            os: Rc::new(Os {
-                devices,
-                ..Os::default()
-            }),
+            os: Rc::new(Os { devices, ..Os::default() }),
             runtime: runtime.expect("an event loop needs no resources"),
         }
     }
@@ -109,13 +106,11 @@ impl SimulatedOs for Os {
 
     fn spawn(self: Rc<Self>, run: Box<dyn FnOnce()>) {
         let os = self.clone();
-        self.threads
-            .borrow_mut()
-            .push(Coroutine::new(move |yielder, ()| {
-                os.running.set(Some(NonNull::from(yielder)));
-                run();
-                os.running.set(None);
-            }));
+        self.threads.borrow_mut().push(Coroutine::new(move |yielder, ()| {
+            os.running.set(Some(NonNull::from(yielder)));
+            run();
+            os.running.set(None);
+        }));
     }
 
     fn block_on(&self, task: Pin<Box<dyn Future<Output = ()>>>) {
@@ -126,10 +121,7 @@ impl SimulatedOs for Os {
     fn wait(&self, timeout: Duration, is_ready: &mut dyn FnMut() -> bool) {
         let deadline = clock::elapsed().saturating_add(timeout);
         while !is_ready() && clock::elapsed() < deadline {
-            let yielder = self
-                .running
-                .take()
-                .expect("a task must not block the event loop");
+            let yielder = self.running.take().expect("a task must not block the event loop");
             // SAFETY: `running` is set only while its coroutine runs, whose yielder is valid then.
             unsafe { yielder.as_ref() }.suspend(());
             self.running.set(Some(yielder));

@@ -90,10 +90,7 @@ pub fn start(process: &Process, number: usize, folder: &Path, settings: Settings
 
 impl Program {
     async fn run(mut self) -> anyhow::Result<()> {
-        let (file, storage) = (
-            self.folder.join(files::CONFIG),
-            self.folder.join(files::STORAGE),
-        );
+        let (file, storage) = (self.folder.join(files::CONFIG), self.folder.join(files::STORAGE));
         let mut features = Features(vec![Box::new(Actions::default())]);
         if self.has_action_history {
             let mut history = ActionHistory::default();
@@ -103,30 +100,20 @@ impl Program {
         }
         let config = heartprobe_config::load(&file, &features.sections())?;
         let cluster = config.cluster.clone();
-        let membership = cluster
-            .map(|cluster| cluster.membership(Some(self.name.clone())))
-            .transpose()?;
+        let membership =
+            cluster.map(|cluster| cluster.membership(Some(self.name.clone()))).transpose()?;
         let saved = SavedState::read(&storage).await;
         let mut daemon = Daemon::start(config, file, membership, saved, &storage, features).await?;
         let (zone, url) = (TimeZone::UTC, format!("http://{}:9862", self.name));
-        daemon
-            .track_incidents(&storage, Locale { zone, url })
-            .await?;
+        daemon.track_incidents(&storage, Locale { zone, url }).await?;
         daemon.start_features(&storage)?;
 
         let exporter = Arc::new(daemon.exporter());
         let live = self.live.get_or_init(|| exporter.live.clone());
         let path = storage.join(heartprobe_history::FOLDER);
-        let folder = HistoryFolder {
-            path,
-            most: 100 << 20,
-        };
+        let folder = HistoryFolder { path, most: 100 << 20 };
         let history = History::start(live.clone(), &exporter.metrics, folder)?;
-        let saver = StateSaver {
-            exporter,
-            folder: storage,
-            earlier: daemon.earlier_state(),
-        };
+        let saver = StateSaver { exporter, folder: storage, earlier: daemon.earlier_state() };
         let mut readers = JoinSet::new();
         readers.spawn(saver.clone().run());
         readers.spawn(log_changes(live.clone()));

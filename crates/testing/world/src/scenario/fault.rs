@@ -104,10 +104,7 @@ impl Fault {
 
     /// Returns whether chance draws the fault only for agents that run checks.
     pub const fn needs_checks(self) -> bool {
-        matches!(
-            self,
-            Self::HangPostgres | Self::StopShipper | Self::StopExporter
-        )
+        matches!(self, Self::HangPostgres | Self::StopShipper | Self::StopExporter)
     }
 
     /// Returns the services that the fault ends, as indexes into [`crate::fleet::SERVICES`].

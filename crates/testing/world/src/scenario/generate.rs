@@ -26,10 +26,7 @@ impl Scenario {
             };
             return Self { seed, ..story };
         }
-        let mut settings = Settings {
-            balancer: true,
-            ..dice.settings()
-        };
+        let mut settings = Settings { balancer: true, ..dice.settings() };
         let mut possible = Fault::ALL.to_vec();
         possible.retain(|fault| !fault.needs_story() && (has_checks || !fault.needs_checks()));
         possible.retain(|fault| settings.monitors > 1 || !fault.needs_cluster());
@@ -59,17 +56,10 @@ impl Scenario {
         let length = events.iter().map(Event::end).max().unwrap_or(1);
         for _ in 0..dice.pick(&[0, 0, 1, 2]) {
             let host = &HOSTS[dice.member(ALL)].name;
-            events.push(Event {
-                length,
-                ..Event::new(Fault::PowerOff, host, 0)
-            });
+            events.push(Event { length, ..Event::new(Fault::PowerOff, host, 0) });
         }
         events.sort_by_key(|event| event.start);
-        Self {
-            seed,
-            settings,
-            events,
-        }
+        Self { seed, settings, events }
     }
 }
 
@@ -108,16 +98,11 @@ impl Dice {
         let group = self.0.random_range(1..IN_GROUP.len());
         let size = IN_GROUP[group].count_ones();
         let hosts = self.pick(&[0, 1, size / 2, size * 3 / 4, size - 1, size]);
-        MinUp {
-            groups: 1 << group,
-            hosts,
-        }
+        MinUp { groups: 1 << group, hosts }
     }
 
     fn event(&mut self, fault: Fault, earlier: &[Event], settings: &Settings) -> Event {
-        let related = earlier
-            .choose(&mut self.0)
-            .filter(|_| self.0.random_bool(0.7));
+        let related = earlier.choose(&mut self.0).filter(|_| self.0.random_bool(0.7));
         let start = match related {
             Some(other) => {
                 let anchor = self.pick(&[other.start, other.start, other.start + other.length]);
@@ -130,9 +115,7 @@ impl Dice {
         event.length = self.duration(&[(2, 20), (20, 90), (90, 300), (300, 800)]);
         if event.length < 150 && self.0.random_bool(0.35) {
             event.gap = self.duration(&[(5, 20), (20, 90)]);
-            event.times = self
-                .0
-                .random_range(2..=(800 / (event.length + event.gap)).min(15));
+            event.times = self.0.random_range(2..=(800 / (event.length + event.gap)).min(15));
         }
         let is_mostly_local = fault.is_of_monitors() || fault == Fault::Blackhole;
         let is_local = self.0.random_bool(if is_mostly_local { 0.9 } else { 0.5 });

@@ -70,24 +70,16 @@ fn service_fails_beside_another(story: &mut Story<'_>) {
 }
 
 fn hosts_die_beside_a_failed_service(story: &mut Story<'_>) {
-    let lasting = story
-        .dice
-        .pick(&[Fault::StopShipper, Fault::StopSidecars, Fault::StopPostgres]);
+    let lasting = story.dice.pick(&[Fault::StopShipper, Fault::StopSidecars, Fault::StopPostgres]);
     story.beside(lasting, |story| {
         let databases = story.databases();
-        let hosts = story
-            .dice
-            .pick(&[databases, databases, story.hosts, story.switch]);
+        let hosts = story.dice.pick(&[databases, databases, story.hosts, story.switch]);
         story.fail(&[Fault::PowerOff], hosts);
     });
 }
 
 fn two_services_follow_a_third(story: &mut Story<'_>) {
-    let mut faults = [
-        Fault::StopExporter,
-        Fault::StopShipper,
-        story.dice.pick(&OF_POSTGRES),
-    ];
+    let mut faults = [Fault::StopExporter, Fault::StopShipper, story.dice.pick(&OF_POSTGRES)];
     faults.rotate_left(story.dice.pick(&[0, 1, 2]));
     story.beside(faults[0], |story| {
         let hosts = story.databases();

@@ -42,11 +42,7 @@ pub fn write(plot: impl FnOnce(&mut Story<'_>), dice: &mut Dice) -> Scenario {
         dice,
     };
     plot(&mut story);
-    Scenario {
-        seed: 0,
-        settings: story.settings,
-        events: story.events,
-    }
+    Scenario { seed: 0, settings: story.settings, events: story.events }
 }
 
 pub struct Story<'a> {
@@ -102,10 +98,7 @@ fn blips_prolong_a_backoff(story: &mut Story<'_>) {
 }
 
 fn death_follows_a_small_page(story: &mut Story<'_>) {
-    let first = IN_RACK
-        .iter()
-        .map(|rack| story.one_of(rack & *DATABASES))
-        .sum();
+    let first = IN_RACK.iter().map(|rack| story.one_of(rack & *DATABASES)).sum();
     story.add(Fault::PowerOff, first, (170, 200));
     story.wait(35, 50);
     let next = story.one_of(*DATABASES & !first);
@@ -127,9 +120,7 @@ fn switch_forwards_late(story: &mut Story<'_>) {
 
 fn only_reaching_monitor_restarts(story: &mut Story<'_>) {
     let (one, others) = story.cluster();
-    story
-        .add(Fault::Blackhole, story.hosts & *DATABASES, (140, 170))
-        .monitors = others;
+    story.add(Fault::Blackhole, story.hosts & *DATABASES, (140, 170)).monitors = others;
     story.wait(40, 80);
     let fault = story.dice.pick(&[Fault::Stop, Fault::Kill]);
     story.add(fault, 0, (2, 40)).monitors = one;
@@ -140,9 +131,7 @@ fn rack_returns_without_its_database(story: &mut Story<'_>) {
     story.add(Fault::PowerOff, story.switch, (50, 80));
     story.wait(0, 40);
     let database = story.one_of(story.hosts & *DATABASES);
-    let fault = story
-        .dice
-        .pick(&[Fault::PowerOff, Fault::PowerOff, Fault::StopPostgres]);
+    let fault = story.dice.pick(&[Fault::PowerOff, Fault::PowerOff, Fault::StopPostgres]);
     story.add(fault, database, (240, 280));
 }
 
@@ -152,11 +141,7 @@ fn most_short_groups_recover(story: &mut Story<'_>) {
     story.settings.commands = true;
     story.settings.min_up = Some(MinUp { groups, hosts: 2 });
     for group in members(groups).map(|group| IN_GROUP[group]) {
-        let length = if group == *DATABASES {
-            (220, 260)
-        } else {
-            (50, 80)
-        };
+        let length = if group == *DATABASES { (220, 260) } else { (50, 80) };
         let survivor = story.one_of(group);
         story.add(Fault::Unlist, group & !survivor, length);
     }

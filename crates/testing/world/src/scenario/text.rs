@@ -22,18 +22,13 @@ fn seconds(text: &str) -> Result<Seconds> {
 }
 
 fn min_up(text: &str) -> Result<MinUp> {
-    let (names, hosts) = text
-        .split_once(':')
-        .context("expected min_up=GROUP:HOSTS")?;
+    let (names, hosts) = text.split_once(':').context("expected min_up=GROUP:HOSTS")?;
     let mut groups = 0;
     for name in names.split('+') {
         let group = GROUPS.iter().position(|&group| group == name);
         groups |= 1 << group.with_context(|| format!("there is no group {name:?}"))?;
     }
-    Ok(MinUp {
-        groups,
-        hosts: hosts.parse()?,
-    })
+    Ok(MinUp { groups, hosts: hosts.parse()? })
 }
 
 fn report(text: &str) -> Result<Report> {
@@ -82,9 +77,7 @@ impl fmt::Display for Scenario {
             let names: Vec<_> = members(groups).map(|group| GROUPS[group]).collect();
             write!(f, " min_up={}:{hosts}", names.join("+"))?;
         }
-        self.events
-            .iter()
-            .try_for_each(|event| write!(f, "\n{event}"))
+        self.events.iter().try_for_each(|event| write!(f, "\n{event}"))
     }
 }
 
@@ -134,10 +127,7 @@ impl FromStr for Scenario {
                 _ => bail!("unknown setting {word:?}"),
             }
         }
-        ensure!(
-            (1..=5).contains(&settings.monitors),
-            "expected 1 to 5 monitors"
-        );
+        ensure!((1..=5).contains(&settings.monitors), "expected 1 to 5 monitors");
         ensure!(
             settings.report.is_some() || !settings.on_failure,
             "on_failure needs the setting report"
@@ -154,20 +144,14 @@ impl FromStr for Scenario {
 fn event(line: &str, monitors: usize) -> Result<Event> {
     let mut words = line.split_whitespace();
     let start = seconds(words.next().unwrap_or_default())?;
-    let fault = words
-        .next()
-        .and_then(Fault::named)
-        .context("unknown fault")?;
+    let fault = words.next().and_then(Fault::named).context("unknown fault")?;
     let mut event = Event::new(fault, "", start);
     if !fault.is_of_monitors() {
         event = event.on_hosts(words.next().unwrap_or_default());
         for part in event.selector.split('+') {
             ensure!(select(part) != 0, "no host matches {part:?}");
         }
-        ensure!(
-            event.hosts != 0,
-            "no host that can have this fault is selected"
-        );
+        ensure!(event.hosts != 0, "no host that can have this fault is selected");
     }
     for word in words {
         match word.split_once('=') {
@@ -178,10 +162,7 @@ fn event(line: &str, monitors: usize) -> Result<Event> {
                 event.monitors = 0;
                 for number in numbers.split(',') {
                     let number: usize = number.parse()?;
-                    ensure!(
-                        (1..=monitors).contains(&number),
-                        "there is no monitor {number}"
-                    );
+                    ensure!((1..=monitors).contains(&number), "there is no monitor {number}");
                     event.monitors |= 1 << (number - 1);
                 }
             }

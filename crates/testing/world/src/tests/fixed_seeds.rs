@@ -13,10 +13,7 @@ fn play_seeds(first: u64) {
     let mut failures = Vec::new();
     for seed in (first..SEEDS).step_by(PARTS) {
         let trial = Trial::of(Scenario::random(seed));
-        let known: Vec<_> = KNOWN_FAULTS
-            .iter()
-            .filter(|fault| fault.0 == seed)
-            .collect();
+        let known: Vec<_> = KNOWN_FAULTS.iter().filter(|fault| fault.0 == seed).collect();
         let broken = trial.violations.iter().map(|violation| violation.promise);
         if !broken.eq(known.iter().map(|fault| fault.1)) {
             failures.push(format!("{trial}but its known faults are {known:?}"));

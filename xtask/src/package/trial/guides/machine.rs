@@ -131,10 +131,7 @@ impl Machine {
         fs::create_dir(&etc)?;
         fs::write(etc.join("hostname"), name)?;
         fs::write(etc.join("resolv.conf"), "nameserver 127.0.0.1\n")?;
-        Ok(fs::write(
-            self.folder.join("config.json"),
-            spec.to_string(),
-        )?)
+        Ok(fs::write(self.folder.join("config.json"), spec.to_string())?)
     }
 
     fn namespace(&self) -> String {
@@ -163,10 +160,7 @@ impl Machine {
         boot.arg(&self.debian).current_dir(&self.folder);
         boot.stdin(Stdio::null()).stdout(log.try_clone()?);
         self.runtime = Some(boot.stderr(log).spawn().context("run unshare")?);
-        until_it_prints(
-            &mut self.shell("systemctl is-active basic.target"),
-            "active",
-        )?;
+        until_it_prints(&mut self.shell("systemctl is-active basic.target"), "active")?;
         self.run("add_address").map(drop)
     }
 

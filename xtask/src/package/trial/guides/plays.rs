@@ -36,28 +36,15 @@ const fn play(set_up: SetUp, events: &'static [Event]) -> Play {
 }
 
 const fn event(name: &'static str, script: &'static str, restarts: u32, pages: u32) -> Event {
-    Event {
-        name,
-        fault: Fault::Script(script),
-        restarts,
-        pages: pages..=pages,
-    }
+    Event { name, fault: Fault::Script(script), restarts, pages: pages..=pages }
 }
 
 /// The outage ends within seconds of the time at which it would page.
 const fn close_call(name: &'static str, script: &'static str) -> Event {
-    Event {
-        pages: 0..=1,
-        ..event(name, script, 1, 0)
-    }
+    Event { pages: 0..=1, ..event(name, script, 1, 0) }
 }
 
-const REBOOT: Event = Event {
-    name: "reboot",
-    fault: Fault::Reboot,
-    restarts: 0,
-    pages: 0..=0,
-};
+const REBOOT: Event = Event { name: "reboot", fault: Fault::Reboot, restarts: 0, pages: 0..=0 };
 const UNATTENDED_CRASH: Event = Event {
     name: "crash",
     fault: Fault::UntilPaged {
@@ -73,25 +60,15 @@ const REEXEC: Event = event("daemon-reexec", "reexec", 0, 0);
 const SLOW_START: &str = "delay_start 40; crash";
 
 /// systemd restarts the application after a crash.
-const SHORT_OUTAGES: &[Event] = &[
-    event("crash", "crash", 0, 0),
-    event("start of 40 s", SLOW_START, 0, 0),
-    REEXEC,
-    REBOOT,
-];
+const SHORT_OUTAGES: &[Event] =
+    &[event("crash", "crash", 0, 0), event("start of 40 s", SLOW_START, 0, 0), REEXEC, REBOOT];
 
 /// Downtimes add up, and a relapse joins the open incident. So most long outages have their own play.
 pub const PLAYS: &[Play] = &[
-    play(
-        SetUp::ShopByDefaults,
-        &[HANG, event("second hang", "hang", 1, 1)],
-    ),
+    play(SetUp::ShopByDefaults, &[HANG, event("second hang", "hang", 1, 1)]),
     play(SetUp::ShopBySsh, SHORT_OUTAGES),
     play(SetUp::ShopByAgent, SHORT_OUTAGES),
-    play(
-        SetUp::RestartedDatabase,
-        &[event("start of 40 s", SLOW_START, 1, 0), REEXEC, REBOOT],
-    ),
+    play(SetUp::RestartedDatabase, &[event("start of 40 s", SLOW_START, 1, 0), REEXEC, REBOOT]),
     play(
         SetUp::Database,
         &[
@@ -117,8 +94,5 @@ pub const PLAYS: &[Play] = &[
     play(SetUp::ShopBySsh, &[STOP]),
     play(SetUp::ShopByAgent, &[STOP]),
     play(SetUp::RestartedDatabase, &[event("crash", "crash", 1, 0)]),
-    play(
-        SetUp::DatabaseByDefaults,
-        &[close_call("start of 40 s", SLOW_START)],
-    ),
+    play(SetUp::DatabaseByDefaults, &[close_call("start of 40 s", SLOW_START)]),
 ];

@@ -38,37 +38,22 @@ impl SetUp {
     }
 
     fn is_database(self) -> bool {
-        !matches!(
-            self,
-            Self::ShopBySsh | Self::ShopByAgent | Self::ShopByDefaults
-        )
+        !matches!(self, Self::ShopBySsh | Self::ShopByAgent | Self::ShopByDefaults)
     }
 
     /// Returns the name of the guide's first host.
     pub fn host(self) -> &'static str {
-        if self.is_database() {
-            "db-1.example.org"
-        } else {
-            "web-1"
-        }
+        if self.is_database() { "db-1.example.org" } else { "web-1" }
     }
 
     /// Returns the function of `steps.sh` that sets the host up.
     pub fn host_script(self) -> &'static str {
-        if self.is_database() {
-            "start_database_host"
-        } else {
-            "start_web_host"
-        }
+        if self.is_database() { "start_database_host" } else { "start_web_host" }
     }
 
     /// Returns the files for `steps.sh`, each with its name.
     pub fn files(self, root: &Path) -> Result<Vec<(&'static str, String)>> {
-        let name = if self.is_database() {
-            "agent"
-        } else {
-            "services"
-        };
+        let name = if self.is_database() { "agent" } else { "services" };
         let guide = fs::read_to_string(root.join(format!("docs/guides/{name}.md")))?;
         let block = |text| block(&guide, text).with_context(|| format!("in {name}.md"));
         let mut agent = block("monitors:")?;
@@ -78,10 +63,8 @@ impl SetUp {
         let mut agent: Value = serde_saphyr::from_str(&agent)?;
         self.vary(&mut agent["services"][0]);
         let monitor = self.monitor(&block("groups:")?)?;
-        let mut files = vec![
-            ("agent.yml", agent.to_string()),
-            ("heartprobe.yml", monitor.to_string()),
-        ];
+        let mut files =
+            vec![("agent.yml", agent.to_string()), ("heartprobe.yml", monitor.to_string())];
         if self.is_database() {
             files.push(("start-agent", block("agent --check")?));
         } else {
@@ -138,10 +121,7 @@ impl SetUp {
 fn block(guide: &str, text: &str) -> Result<String> {
     let blocks = guide.split("```").skip(1).step_by(2);
     let blocks = blocks.filter_map(|block| Some(block.split_once('\n')?.1));
-    match blocks
-        .filter(|block| block.contains(text))
-        .collect::<Vec<_>>()[..]
-    {
+    match blocks.filter(|block| block.contains(text)).collect::<Vec<_>>()[..] {
         [block] => Ok(block.into()),
         ref found => bail!("{} code blocks contain {text:?}", found.len()),
     }

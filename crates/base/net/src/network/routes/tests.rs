@@ -53,11 +53,7 @@ fn own_addresses_use_loopback() {
 
 #[test]
 fn unreachable_route_hides_less_specific_ones() {
-    for kind in [
-        RouteType::BlackHole,
-        RouteType::Unreachable,
-        RouteType::Prohibit,
-    ] {
+    for kind in [RouteType::BlackHole, RouteType::Unreachable, RouteType::Prohibit] {
         let nowhere = with(route("198.18.0.0/24", Vec::new()), |route| {
             route.header.kind = kind;
         });
@@ -100,15 +96,9 @@ fn routes_for_some_packets_are_ignored() {
 #[test]
 fn ipv4_route_may_have_an_ipv6_gateway() {
     let gateway = "fe80::1".parse().unwrap();
-    let attributes = vec![
-        RouteAttribute::Oif(2),
-        RouteAttribute::Via(RouteVia::Inet6(gateway)),
-    ];
+    let attributes = vec![RouteAttribute::Oif(2), RouteAttribute::Via(RouteVia::Inet6(gateway))];
     let routes = Routes::read(&[route("198.18.0.0/15", attributes)]);
-    assert_eq!(
-        to(&routes, "198.18.0.1"),
-        Some((2, Some(IpAddr::V6(gateway))))
-    );
+    assert_eq!(to(&routes, "198.18.0.1"), Some((2, Some(IpAddr::V6(gateway)))));
 }
 
 #[test]
@@ -154,10 +144,8 @@ fn targets_are_spread_over_paths_by_weight() {
     let routes = Routes::read(&[multipath(&[(2, 0, true), (3, 2, false), (4, 2, false)])]);
     assert!(share(&routes, 2) == 0.0);
     assert!((share(&routes, 4) - 0.5).abs() < 0.01);
-    let routes = Routes::read(&[
-        multipath(&[(2, 0, true), (3, 0, true)]),
-        on_link("198.18.0.0/15", 9),
-    ]);
+    let routes =
+        Routes::read(&[multipath(&[(2, 0, true), (3, 0, true)]), on_link("198.18.0.0/15", 9)]);
     assert_eq!(to(&routes, "198.19.0.1"), Some((9, None)));
     assert_eq!(routes.siblings("198.19.0.1".parse().unwrap()).len(), 1);
 }

@@ -4,20 +4,12 @@ use crate::resolve::ResolvedName;
 const MINUTE: Duration = Duration::from_mins(1);
 
 fn ips(addresses: &[&str]) -> Vec<IpAddr> {
-    addresses
-        .iter()
-        .map(|address| address.parse().unwrap())
-        .collect()
+    addresses.iter().map(|address| address.parse().unwrap()).collect()
 }
 
 fn found(address: &str, ttl: Duration) -> ResolvedName {
     let addresses = ips(&[address]);
-    ResolvedName {
-        addresses,
-        ttl,
-        doubt: None,
-        ipv6_failure: None,
-    }
+    ResolvedName { addresses, ttl, doubt: None, ipv6_failure: None }
 }
 
 fn often(name: &str) -> (&str, Duration) {
@@ -44,21 +36,13 @@ fn current_address_stays_while_it_is_valid() {
     assert_eq!(choose(None, &answers), Some(answers[1]), "A before AAAA");
     assert_eq!(choose(Some(answers[2]), &answers), Some(answers[2]));
     assert_eq!(choose(Some(answers[2]), &answers[..2]), Some(answers[1]));
-    assert_eq!(
-        choose(None, &answers[..1]),
-        Some(answers[0]),
-        "AAAA where there is no A"
-    );
+    assert_eq!(choose(None, &answers[..1]), Some(answers[0]), "AAAA where there is no A");
 }
 
 #[test]
 fn answers_are_valid_for_their_ttl_within_bounds() {
     let mut names = names(&["a.example"], Instant::now());
-    for (ttl, least) in [
-        (MINUTE, MINUTE),
-        (Duration::ZERO, MIN_TTL),
-        (Duration::MAX, MAX_TTL),
-    ] {
+    for (ttl, least) in [(MINUTE, MINUTE), (Duration::ZERO, MIN_TTL), (Duration::MAX, MAX_TTL)] {
         let (_, pause) = look_up(&mut names, Ok(found("192.0.2.1", ttl)));
         assert!((least..=least + least / 8).contains(&pause), "{pause:?}");
     }
@@ -67,10 +51,7 @@ fn answers_are_valid_for_their_ttl_within_bounds() {
 #[test]
 fn failure_keeps_the_address_and_is_retried_within_a_minute() {
     let mut names = names(&["a.example"], Instant::now());
-    assert_eq!(
-        look_up(&mut names, Ok(found("192.0.2.1", MINUTE))).0,
-        Change::Resolved
-    );
+    assert_eq!(look_up(&mut names, Ok(found("192.0.2.1", MINUTE))).0, Change::Resolved);
     let none = || Err(Unresolved::NoSuchName);
     assert_eq!(look_up(&mut names, none()).0, Change::Failed);
     for _ in 0..50 {
@@ -89,19 +70,13 @@ fn half_an_answer_moves_no_host() {
     let mut names = names(&["a.example"], Instant::now());
     let half = || {
         let doubt = Some(Unresolved::NoAnswer("timeout".to_owned()));
-        Ok(ResolvedName {
-            doubt,
-            ..found("2001:db8::1", MINUTE)
-        })
+        Ok(ResolvedName { doubt, ..found("2001:db8::1", MINUTE) })
     };
     let [v4, v6] = ["192.0.2.1", "2001:db8::1"].map(|address| ips(&[address])[0]);
     assert_eq!(look_up(&mut names, half()).0, Change::Resolved);
     let whole = || {
         let addresses = vec![v4, v6];
-        Ok(ResolvedName {
-            addresses,
-            ..found("192.0.2.1", MINUTE)
-        })
+        Ok(ResolvedName { addresses, ..found("192.0.2.1", MINUTE) })
     };
     assert_eq!(look_up(&mut names, whole()).0, Change::Moved(v4));
     assert_eq!(look_up(&mut names, half()).0, Change::Failed);
@@ -126,15 +101,9 @@ fn failed_aaaa_query_holds_only_a_host_that_is_probed_by_ipv6() {
 fn name_with_only_doubtful_answers_moves_but_never_from_ipv4_to_ipv6() {
     let mut names = names(&["pi.local"], Instant::now());
     let [a, b, c, d] = ["192.0.2.1", "192.0.2.2", "2001:db8::1", "2001:db8::2"];
-    for (answer, probed) in [
-        (&[c][..], c),
-        (&[d, c], c),
-        (&[d], d),
-        (&[d, a], a),
-        (&[d], a),
-        (&[b, a], a),
-        (&[b], b),
-    ] {
+    for (answer, probed) in
+        [(&[c][..], c), (&[d, c], c), (&[d], d), (&[d, a], a), (&[d], a), (&[b, a], a), (&[b], b)]
+    {
         let doubtful = ResolvedName {
             addresses: ips(answer),
             ttl: MINUTE,
@@ -142,11 +111,7 @@ fn name_with_only_doubtful_answers_moves_but_never_from_ipv4_to_ipv6() {
             ipv6_failure: None,
         };
         look_up(&mut names, Ok(doubtful));
-        assert_eq!(
-            names.addresses().get("pi.local"),
-            probed.parse().ok(),
-            "{answer:?}"
-        );
+        assert_eq!(names.addresses().get("pi.local"), probed.parse().ok(), "{answer:?}");
     }
 }
 
@@ -163,10 +128,7 @@ fn names_resolved_together_are_not_due_together() {
     while names.begin(now + MINUTE + MINUTE / 16).is_some() {
         due += 1;
     }
-    assert!(
-        (300..700).contains(&due),
-        "{due} of 1000 are due in the first half"
-    );
+    assert!((300..700).contains(&due), "{due} of 1000 are due in the first half");
 }
 
 #[test]
@@ -214,36 +176,18 @@ fn failures_are_summarised_by_reason() {
 fn each_family_keeps_its_own_address() {
     let mut names = names(&["a.example"], Instant::now());
     let mut answer = |addresses: &[&str]| {
-        let answer = ResolvedName {
-            addresses: ips(addresses),
-            ..found("192.0.2.1", MINUTE)
-        };
+        let answer = ResolvedName { addresses: ips(addresses), ..found("192.0.2.1", MINUTE) };
         let (change, _) = look_up(&mut names, Ok(answer));
         let both = names.addresses().both("a.example").unwrap();
         assert_eq!(both.usual.to_string(), "192.0.2.1");
-        (
-            change,
-            both.other.map(|ip| ip.to_string()).unwrap_or_default(),
-        )
+        (change, both.other.map(|ip| ip.to_string()).unwrap_or_default())
     };
     assert_eq!(answer(&["192.0.2.1"]), (Change::Resolved, String::new()));
     for (addresses, change, other) in [
-        (
-            &["192.0.2.1", "2001:db8::1"][..],
-            Change::Resolved,
-            "2001:db8::1",
-        ),
-        (
-            &["192.0.2.1", "2001:db8::2", "2001:db8::1"],
-            Change::None,
-            "2001:db8::1",
-        ),
+        (&["192.0.2.1", "2001:db8::1"][..], Change::Resolved, "2001:db8::1"),
+        (&["192.0.2.1", "2001:db8::2", "2001:db8::1"], Change::None, "2001:db8::1"),
         (&["192.0.2.1"], Change::None, "2001:db8::1"),
-        (
-            &["192.0.2.1", "2001:db8::2"],
-            Change::Resolved,
-            "2001:db8::2",
-        ),
+        (&["192.0.2.1", "2001:db8::2"], Change::Resolved, "2001:db8::2"),
     ] {
         assert_eq!(answer(addresses), (change, other.to_owned()));
     }
@@ -275,10 +219,7 @@ fn name_vanishes_only_when_dns_withdraws_its_address() {
 #[test]
 fn name_is_resolved_no_more_often_than_its_fastest_target_is_pinged() {
     let (mut names, start) = (Names::default(), Instant::now());
-    names.set(
-        [("db", 5 * MINUTE), ("DB", MINUTE), ("db", 2 * MINUTE)],
-        start,
-    );
+    names.set([("db", 5 * MINUTE), ("DB", MINUTE), ("db", 2 * MINUTE)], start);
     let (_, pause) = look_up(&mut names, Ok(found("192.0.2.1", Duration::ZERO)));
     assert_eq!(pause, MINUTE);
     names.set([("db", MINUTE / 6)], start);
@@ -295,10 +236,7 @@ fn all_addresses_follow_the_answers_of_their_family() {
         (&[b, a, d, c], false, &[a, b, c, d]),
         (&[a], true, &[a, c, d]),
     ] {
-        let answer = ResolvedName {
-            addresses: ips(answer),
-            ..found(a, MINUTE)
-        };
+        let answer = ResolvedName { addresses: ips(answer), ..found(a, MINUTE) };
         look_up(&mut names, Ok(answer));
         assert_eq!(names.take_new_sets(), is_new);
         assert_eq!(*names.addresses().all()["db"], ips(all));

@@ -19,11 +19,7 @@ fn host_works_only_if_it_does_in_each_group() {
         ("web-1", 200),
         ("db%2Fweb-1", 404),
     ] {
-        assert_eq!(
-            server.get(&format!("/health/{name}")).status,
-            status,
-            "{name}"
-        );
+        assert_eq!(server.get(&format!("/health/{name}")).status, status, "{name}");
     }
     server.stop();
 }
@@ -52,12 +48,9 @@ fn consul_clients_get_no_empty_list_before_the_first_fleet() {
     let starting = Live::new(Table::in_memory(1).unwrap().into(), 1, 1);
     let routes = super::router(Arc::new(starting)).with_state(());
     let mut server = Server::with_routes(groups(), routes.into());
-    for path in [
-        "health/service/web",
-        "health/state/any",
-        "catalog/service/web",
-        "catalog/services",
-    ] {
+    for path in
+        ["health/service/web", "health/state/any", "catalog/service/web", "catalog/services"]
+    {
         assert_eq!(server.get(&format!("/v1/{path}")).status, 503, "{path}");
     }
     server.stop();

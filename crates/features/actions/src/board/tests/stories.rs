@@ -32,10 +32,7 @@ fn open_incident_counts_the_hosts_that_are_drained_now() {
     drain_all(&ALL[..1], 2, Ended);
     assert_eq!(tried(&board, &incident), "2 hosts drained at 04:26:41");
     drain_all(&ALL[1..3], 3, Ended);
-    assert_eq!(
-        tried(&board, &incident),
-        "all drains were lifted at 04:26:43"
-    );
+    assert_eq!(tried(&board, &incident), "all drains were lifted at 04:26:43");
 
     let held_back = ALL.map(|name| (Subject::Target(host(name)), Some(RuleLimit::NoneUp)));
     let rule = RuleEffects::new("drain".into(), Drain, held_back.into());
@@ -48,10 +45,7 @@ fn open_incident_counts_the_hosts_that_are_drained_now() {
     drain_all(&ALL[3..], 100, Started);
     assert_eq!(tried(&board, &incident), "3 hosts drained at 04:28:20");
     drain_all(&ALL[3..], 101, Ended);
-    assert_eq!(
-        tried(&board, &closed(incident, 101)),
-        "up to 3 hosts drained at 04:28:20"
-    );
+    assert_eq!(tried(&board, &closed(incident, 101)), "up to 3 hosts drained at 04:28:20");
 }
 
 #[test]
@@ -64,15 +58,9 @@ fn end_of_a_drain_hides_no_failure() {
             &[Started, Failed, Ended, Failed],
             "rule drain failed to return the host to service (exit 255) at 04:26:44",
         ),
-        (
-            &[Started, Failed, Started, Ended],
-            "the drain was lifted at 04:26:44",
-        ),
+        (&[Started, Failed, Started, Ended], "the drain was lifted at 04:26:44"),
         (&[Started, Ended, Failed], stuck),
-        (
-            &[Started, Ended, Failed, Ended],
-            "the drain was lifted at 04:26:44",
-        ),
+        (&[Started, Ended, Failed, Ended], "the drain was lifted at 04:26:44"),
         (&[Started, Ended, Failed, Started], "drained at 04:26:44"),
     ];
     for (steps, expected) in cases {
@@ -150,20 +138,12 @@ fn dead_host_lacks_the_restarts_of_a_service_that_had_failed_before() {
     let board = board(&[(-70, AgentRestart, Started), (-10, AgentRestart, Started)]);
     let mut incident = outage_of(&["a"]);
     assert_eq!(tried(&board, &incident), "");
-    board.log.add(ActionRecord {
-        service: Some("worker".into()),
-        ..record("a", 60, Command, Started)
-    });
-    assert_eq!(
-        rows(&board, &incident),
-        ["worker: rule restart runs its command"]
-    );
+    board
+        .log
+        .add(ActionRecord { service: Some("worker".into()), ..record("a", 60, Command, Started) });
+    assert_eq!(rows(&board, &incident), ["worker: rule restart runs its command"]);
     // A host without pings is down whenever its only service is.
-    incident.crash_loop = Some(CrashLoop {
-        service: "app".into(),
-        failures: 3,
-        millis: 70_000,
-    });
+    incident.crash_loop = Some(CrashLoop { service: "app".into(), failures: 3, millis: 70_000 });
     assert!(tried(&board, &incident).starts_with("the agent restarted app twice"));
 }
 
@@ -178,10 +158,7 @@ fn closed_incident_of_another_service_takes_no_restarts_away() {
         let earlier = closed(of_service(service, outage_of(&["a"])), -350);
         live.incidents.publish(Vec::new(), vec![earlier.into()]);
         let report = live.incident_report(&of_service("app", outage_of(&["a"])));
-        assert_eq!(
-            report.tried.unwrap().text,
-            format!("the agent restarted app {times}")
-        );
+        assert_eq!(report.tried.unwrap().text, format!("the agent restarted app {times}"));
     }
 }
 
@@ -220,10 +197,7 @@ fn page_has_the_last_line_of_the_latest_run() {
         live.alert_text(&incident)
     };
     let texts: Vec<_> = (4..9).map(|at| series(at, &at.to_string())).collect();
-    assert_eq!(
-        texts[2], texts[4],
-        "a changing line makes no endless series"
-    );
+    assert_eq!(texts[2], texts[4], "a changing line makes no endless series");
 }
 
 #[test]

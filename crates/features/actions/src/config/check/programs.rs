@@ -11,10 +11,9 @@ use crate::Action;
 /// Returns what is missing on this machine for an action.
 pub fn missing(action: &Action) -> Vec<String> {
     let missing = match action {
-        Action::Command(command) => [
-            program("command.start", &command.start),
-            program("command.end", &command.end),
-        ],
+        Action::Command(command) => {
+            [program("command.start", &command.start), program("command.end", &command.end)]
+        }
         Action::File(file) => [folder(&file.path), program("file.reload", &file.reload)],
         Action::AgentCheck(_) | Action::Dns(_) | Action::Haproxy(_) | Action::Webhook(_) => {
             [None, None]
@@ -25,9 +24,7 @@ pub fn missing(action: &Action) -> Vec<String> {
 
 /// Returns why a file cannot be written there, if its folder does not exist.
 fn folder(file: &Path) -> Option<String> {
-    let folder = file
-        .parent()
-        .filter(|folder| !folder.as_os_str().is_empty())?;
+    let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty())?;
     let is_missing = folder.try_exists().is_ok_and(|exists| !exists);
     is_missing.then(|| format!("file.path: there is no folder {}", folder.display()))
 }
@@ -39,9 +36,7 @@ fn program(key: &str, argv: &[String]) -> Option<String> {
         vec![program.into()]
     } else {
         let path = env::var_os("PATH").unwrap_or_default();
-        env::split_paths(&path)
-            .map(|folder| folder.join(program))
-            .collect()
+        env::split_paths(&path).map(|folder| folder.join(program)).collect()
     };
     let files = files.iter().filter_map(|file| fs::metadata(file).ok());
     let mut files = files.filter(fs::Metadata::is_file).peekable();

@@ -10,10 +10,7 @@ use crate::{Action, ActionRule, Trigger};
 /// What only a command without `groups` and `labels` gets.
 const WITHOUT_HOSTS: [(Severity, &str); 5] = [
     (Severity::Critical, "a group whose hosts all left healthy"),
-    (
-        Severity::Critical,
-        "a lost quorum, on each monitor that is cut off",
-    ),
+    (Severity::Critical, "a lost quorum, on each monitor that is cut off"),
     (Severity::Critical, "another cluster that falls silent"),
     (Severity::Critical, "more jobs than the monitor can watch"),
     (
@@ -30,16 +27,8 @@ pub fn write(out: &mut impl fmt::Write, rule: &ActionRule) -> fmt::Result {
     write!(out, "\ncommand {} starts for ", rule.name)?;
     let Trigger::Incidents(severities) = &rule.trigger else {
         let states: Vec<_> = rule.states.iter().map(|state| state.name()).collect();
-        let subject = if rule.scope.services.is_empty() {
-            "host"
-        } else {
-            "service"
-        };
-        writeln!(
-            out,
-            "each covered {subject} in the state {}",
-            states.join(" or ")
-        )?;
+        let subject = if rule.scope.services.is_empty() { "host" } else { "service" };
+        writeln!(out, "each covered {subject} in the state {}", states.join(" or "))?;
         if rule.wait.is_zero() && rule.states.contains(&State::Dead.into()) {
             writeln!(
                 out,
@@ -63,10 +52,7 @@ pub fn write(out: &mut impl fmt::Write, rule: &ActionRule) -> fmt::Result {
             writeln!(out, "  - {cause}")?;
         }
     }
-    writeln!(
-        out,
-        "  The severities in your configuration can add to this list, or shorten it."
-    )
+    writeln!(out, "  The severities in your configuration can add to this list, or shorten it.")
 }
 
 /// Returns what opens an incident of this kind for hosts, with its default severity.
@@ -76,17 +62,13 @@ const fn causes(kind: IncidentKind) -> &'static [(Severity, &'static str)] {
         IncidentKind::Down => &[
             (Critical, "hosts that are down, also behind a dead parent"),
             (Critical, "a group with too few working hosts"),
-            (
-                Warning,
-                "hosts that have never answered, and rolling restarts",
-            ),
+            (Warning, "hosts that have never answered, and rolling restarts"),
         ],
         IncidentKind::Zombie => &[(Critical, "zombies")],
         IncidentKind::Service => &[(Critical, "dead services")],
-        IncidentKind::Loss => &[
-            (Critical, "heavy loss in a shared scope"),
-            (Warning, "light loss, and lossy hosts"),
-        ],
+        IncidentKind::Loss => {
+            &[(Critical, "heavy loss in a shared scope"), (Warning, "light loss, and lossy hosts")]
+        }
         IncidentKind::Mtu => &[(Warning, "MTU black holes")],
         IncidentKind::Flapping => &[(Warning, "flapping hosts")],
         IncidentKind::Slow => &[(Warning, "slow hosts")],
@@ -98,10 +80,7 @@ const fn causes(kind: IncidentKind) -> &'static [(Severity, &'static str)] {
             (Warning, "the first notice of an expiring certificate"),
         ],
         IncidentKind::Unwatched => &[
-            (
-                Critical,
-                "hosts for which the monitor has lost its route or the address",
-            ),
+            (Critical, "hosts for which the monitor has lost its route or the address"),
             (Warning, "hosts with a doubtful name or address"),
         ],
         IncidentKind::Cluster | IncidentKind::Unknown => &[],
@@ -114,11 +93,9 @@ mod tests {
 
     #[test]
     fn command_on_dead_hosts_without_for_is_mentioned() {
-        for (state, seconds, expected) in [
-            (State::Dead, 0, true),
-            (State::Dead, 60, false),
-            (State::Overloaded, 0, false),
-        ] {
+        for (state, seconds, expected) in
+            [(State::Dead, 0, true), (State::Dead, 60, false), (State::Overloaded, 0, false)]
+        {
             let rule = ActionRule {
                 trigger: Trigger::Verdicts,
                 states: vec![state.into()],

@@ -14,34 +14,23 @@ type Change = fn(&mut Incident, &mut Incident);
 fn messages(change: Change) -> [String; 2] {
     let mut rule = ActionRule::pager("failover");
     rule.scope.groups = vec!["web".into()];
-    let [mut first, mut next] = ["a", "b"].map(|id| Incident {
-        affected: 1,
-        peak: 1,
-        ..incident(id)
-    });
+    let [mut first, mut next] =
+        ["a", "b"].map(|id| Incident { affected: 1, peak: 1, ..incident(id) });
     change(&mut first, &mut next);
     let (mut notices, mut orders, mut now) = (Notices::default(), Orders::new(8, true), Moment(0));
     let mut show = |open: Option<&Incident>, ended: Option<&Incident>| {
         // A new board has forgotten the incidents that ended earlier.
         let (board, fleet) = (IncidentBoard::default(), Fleet::default());
         let ended = ended.cloned().map(|mut incident| {
-            (
-                incident.affected,
-                incident.recovered,
-                incident.headline.ended,
-            ) = (0, Some(1), Some(1));
+            (incident.affected, incident.recovered, incident.headline.ended) =
+                (0, Some(1), Some(1));
             Arc::new(incident)
         });
-        board.publish(
-            Vec::from_iter(open.cloned().map(Arc::new)),
-            Vec::from_iter(ended),
-        );
+        board.publish(Vec::from_iter(open.cloned().map(Arc::new)), Vec::from_iter(ended));
         let (incidents, mut texts) = (board.current(), Vec::new());
         for _ in 0..200 {
             now = now + Duration::from_secs(1);
-            notices
-                .handovers
-                .follow(&rule, &Severity::ALL, &incidents, &orders, &fleet, now);
+            notices.handovers.follow(&rule, &Severity::ALL, &incidents, &orders, &fleet, now);
             for notice in notices.due(&rule, &Severity::ALL, &incidents, &orders, now) {
                 texts.push(format!(
                     "{} {} {}",
@@ -112,8 +101,5 @@ fn hosts_of_other_groups_do_not_delay_the_end() {
 
 #[test]
 fn removal_from_the_successor_is_no_recovery() {
-    assert_eq!(
-        messages(|_, next| next.withdrawn = 1),
-        ["", "end a unknown"]
-    );
+    assert_eq!(messages(|_, next| next.withdrawn = 1), ["", "end a unknown"]);
 }

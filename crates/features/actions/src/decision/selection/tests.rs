@@ -8,20 +8,13 @@ use super::*;
 const SECOND: u64 = 1_000_000_000;
 
 fn host(group: &str, number: usize) -> Subject {
-    Subject::Target(TargetId {
-        group: group.into(),
-        target: format!("{number:03}").into(),
-    })
+    Subject::Target(TargetId { group: group.into(), target: format!("{number:03}").into() })
 }
 
 const MINUTE: Duration = Duration::from_mins(1);
 
 fn candidate(number: usize, since: Option<Moment>, is_up: bool) -> (Subject, Candidate) {
-    let candidate = Candidate {
-        since,
-        is_up,
-        ..Candidate::default()
-    };
+    let candidate = Candidate { since, is_up, ..Candidate::default() };
     (host("web", number), candidate)
 }
 
@@ -36,29 +29,16 @@ fn members(count: usize) -> HashMap<Arc<str>, GroupCoverage> {
 }
 
 fn members_seen_within(recovery: u64, members: usize) -> HashMap<Arc<str>, GroupCoverage> {
-    HashMap::from([(
-        "web".into(),
-        GroupCoverage {
-            members,
-            recovery,
-            is_incomplete: false,
-        },
-    )])
+    HashMap::from([("web".into(), GroupCoverage { members, recovery, is_incomplete: false })])
 }
 
 #[test]
 fn limit_allows_one_target_but_never_the_last() {
     let limit = |at_most, members| {
-        let limits = ActionLimits {
-            at_most,
-            per_minute: 60,
-        };
+        let limits = ActionLimits { at_most, per_minute: 60 };
         limits.limit(members)
     };
-    assert_eq!(
-        [0, 1, 2, 3, 10, 11].map(|n| limit(30, n)),
-        [0, 0, 1, 1, 3, 3]
-    );
+    assert_eq!([0, 1, 2, 3, 10, 11].map(|n| limit(30, n)), [0, 0, 1, 1, 3, 3]);
     assert_eq!([1, 2, 100].map(|n| limit(99, n)), [0, 1, 99]);
     assert_eq!([0, 1, 10].map(|n| limit(100, n)), [0, 1, 10], "no limit");
 }
@@ -66,23 +46,13 @@ fn limit_allows_one_target_but_never_the_last() {
 #[test]
 fn limit_holds_when_most_of_a_rack_dies() {
     let mut selection = Selection::default();
-    let mut decide = |dead, now| {
-        selection.decide(
-            ActionLimits::default(),
-            0,
-            &members(100),
-            &dead,
-            Moment(now),
-        )
-    };
+    let mut decide =
+        |dead, now| selection.decide(ActionLimits::default(), 0, &members(100), &dead, Moment(now));
     let decision = decide(dead_since(1, 0..60), SECOND);
     assert_eq!(decision.started.len(), 30);
     assert_eq!(decision.over_at_most, BTreeMap::from([("web".into(), 30)]));
     let later = decide(dead_since(1, 0..60), 300 * SECOND);
-    assert!(
-        later.started.is_empty() && later.ended.is_empty(),
-        "{later:?}"
-    );
+    assert!(later.started.is_empty() && later.ended.is_empty(), "{later:?}");
     // When one has recovered, there is room for another.
     let mut next = |now| {
         let next = decide(dead_since(1, 1..60), now * SECOND);
@@ -120,13 +90,8 @@ fn state_must_last_and_only_up_ends_it() {
     let mut selection = Selection::default();
     let wait = 10 * SECOND;
     let mut decide = |candidates, now| {
-        let decision = selection.decide(
-            ActionLimits::default(),
-            wait,
-            &members(10),
-            &candidates,
-            Moment(now),
-        );
+        let decision =
+            selection.decide(ActionLimits::default(), wait, &members(10), &candidates, Moment(now));
         (decision.started.len(), decision.ended.len())
     };
     assert_eq!(decide(dead_since(SECOND, [1]), 10 * SECOND), (0, 0));
@@ -177,10 +142,7 @@ fn delay_starts_again_after_maintenance() {
 #[test]
 fn rate_limit_defers_targets_to_the_next_minute() {
     let mut selection = Selection::default();
-    let limits = ActionLimits {
-        at_most: 100,
-        per_minute: 5,
-    };
+    let limits = ActionLimits { at_most: 100, per_minute: 5 };
     let mut decide = |now| {
         let dead = dead_since(0, 0..12);
         let decision = selection.decide(limits, 0, &members(12), &dead, Moment(now * SECOND));
@@ -200,10 +162,7 @@ fn limits_count_what_other_monitors_do() {
         selection.take_over(host("web", number), Some(Moment(since * SECOND)), now);
     }
     selection.take_over(host("web", 4), None, now);
-    let limits = ActionLimits {
-        at_most: 50,
-        per_minute: 4,
-    };
+    let limits = ActionLimits { at_most: 50, per_minute: 4 };
     let mut decide = |now| {
         let dead = dead_since(1, 1..9);
         let decision = selection.decide(limits, 0, &members(10), &dead, Moment(now * SECOND));

@@ -36,10 +36,7 @@ fn renamed(subject: &Subject, key: u64, fleet: &Fleet) -> Option<Subject> {
     let target = fleet.id_of(fleet.target(fleet.find_key(key)?)?);
     Some(match subject {
         Subject::Target(_) => Subject::Target(target),
-        Subject::Service(id) => Subject::Service(ServiceId {
-            target,
-            service: id.service.clone(),
-        }),
+        Subject::Service(id) => Subject::Service(ServiceId { target, service: id.service.clone() }),
     })
 }
 
@@ -52,10 +49,7 @@ fn failing_hosts(rule: &ActionRule, overview: &Overview<'_>) -> HashMap<IpAddr, 
             && rule.scope.contains(fleet, target)
             && fleet.judges(index)
         {
-            hosts
-                .entry(address.ip())
-                .or_default()
-                .push(fleet.id_of(target));
+            hosts.entry(address.ip()).or_default().push(fleet.id_of(target));
         }
     }
     hosts
@@ -94,10 +88,7 @@ impl Absences {
         let aliases = std::mem::take(&mut self.aliases);
         let paging = overview.own.live.incidents.paging.load();
         let (mut held, mut successors) = (HashMap::new(), HashSet::new());
-        let (fleet, failing) = (
-            &overview.fleet,
-            LazyCell::new(|| failing_hosts(rule, overview)),
-        );
+        let (fleet, failing) = (&overview.fleet, LazyCell::new(|| failing_hosts(rule, overview)));
         self.listed.retain(|subject| active.contains(subject));
         for subject in active {
             if fleet.find(subject.target()).is_some() {
@@ -107,21 +98,14 @@ impl Absences {
             let since = before.get(subject).copied().unwrap_or(now);
             let moved = paging.moved_to(subject.target().key());
             let mut known = moved.into_iter().chain(aliases.get(subject).copied());
-            let key = known
-                .find(|&key| fleet.find_key(key).is_some())
-                .or_else(|| {
-                    let may_be_foreign =
-                        !self.listed.contains(subject) && now < since + ADDRESS_REUSE;
-                    let is_free = |key| {
-                        renamed(subject, key, fleet)
-                            .is_some_and(|successor| !active.contains(&successor))
-                    };
-                    find_alias(
-                        orders.newest(subject).filter(|_| may_be_foreign)?,
-                        &failing,
-                        is_free,
-                    )
-                });
+            let key = known.find(|&key| fleet.find_key(key).is_some()).or_else(|| {
+                let may_be_foreign = !self.listed.contains(subject) && now < since + ADDRESS_REUSE;
+                let is_free = |key| {
+                    renamed(subject, key, fleet)
+                        .is_some_and(|successor| !active.contains(&successor))
+                };
+                find_alias(orders.newest(subject).filter(|_| may_be_foreign)?, &failing, is_free)
+            });
             self.aliases.extend(key.map(|key| (subject.clone(), key)));
             let Some(next) = key.and_then(|key| renamed(subject, key, fleet)) else {
                 self.unlisted.insert(subject.clone(), since);
@@ -146,23 +130,14 @@ impl Absences {
         candidates
             .retain(|(subject, _)| !held.contains_key(subject) && !successors.contains(subject));
         // Any new death may be that of a renamed host, until the tracker has matched the names.
-        if self
-            .unlisted
-            .values()
-            .any(|&since| now < since + MATCH_TIME)
-        {
+        if self.unlisted.values().any(|&since| now < since + MATCH_TIME) {
             candidates.retain(|(subject, candidate)| {
                 active.contains(subject)
-                    || candidate
-                        .since
-                        .is_none_or(|since| now >= since + MATCH_TIME)
+                    || candidate.since.is_none_or(|since| now >= since + MATCH_TIME)
             });
         }
         candidates.extend(held.into_iter().map(|(subject, group)| {
-            let absent = Candidate {
-                absent_from: Some(group),
-                ..Candidate::default()
-            };
+            let absent = Candidate { absent_from: Some(group), ..Candidate::default() };
             (subject, absent)
         }));
     }

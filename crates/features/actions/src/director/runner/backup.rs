@@ -51,16 +51,10 @@ impl Backup {
             self.undelivered.insert(message, since);
         }
         self.written.retain(|incident, _| {
-            orders
-                .started()
-                .chain(orders.next_waiting())
-                .any(|started| started.target == *incident)
+            orders.started().chain(orders.next_waiting()).any(|started| started.target == *incident)
         });
         due.retain(|event| self.is_overdue(event, now));
-        self.written.extend(
-            due.iter()
-                .map(|event| (event.target.clone(), event.id.clone())),
-        );
+        self.written.extend(due.iter().map(|event| (event.target.clone(), event.id.clone())));
         due
     }
 

@@ -78,10 +78,7 @@ impl BalancerWatch {
             return Self::default();
         }
         let mut next = self.clone();
-        for Member {
-            subject, standing, ..
-        } in &mut next.members
-        {
+        for Member { subject, standing, .. } in &mut next.members {
             let state = match standing.host.health {
                 Health::Zombie => State::Zombie,
                 Health::Critical => State::Critical,
@@ -141,9 +138,8 @@ impl BalancerWatch {
     ) -> Vec<Subject> {
         let fleet = &view.verdicts.overview.fleet;
         let known = self.members.drain(..);
-        let mut standings: BTreeMap<_, _> = known
-            .map(|member| (member.subject, (member.standing, member.awaited)))
-            .collect();
+        let mut standings: BTreeMap<_, _> =
+            known.map(|member| (member.subject, (member.standing, member.awaited))).collect();
         for subject in self.active.all() {
             let (standing, awaited) = standings.entry(subject.clone()).or_default();
             if standing.host.claim.is_none() && standing.host.health.may_serve() {
@@ -152,9 +148,7 @@ impl BalancerWatch {
             }
         }
         for subject in new_hosts(view, &self.targets, suspects) {
-            standings
-                .entry(subject)
-                .or_insert((Standing::of_new_host(), AwaitedServices::All));
+            standings.entry(subject).or_insert((Standing::of_new_host(), AwaitedServices::All));
         }
         let mut gone = Vec::new();
         for (subject, (mut standing, awaited)) in standings {
@@ -163,12 +157,7 @@ impl BalancerWatch {
             let may_be_unread =
                 standing.host.is_out && fleet.is_incomplete(&subject.target().group);
             if index.map_or(may_be_unread, |index| view.covers(index)) {
-                self.members.push(Member {
-                    subject,
-                    index,
-                    standing,
-                    awaited,
-                });
+                self.members.push(Member { subject, index, standing, awaited });
             } else if standing.host.is_out {
                 gone.push(subject);
             }
@@ -180,11 +169,7 @@ impl BalancerWatch {
     /// Looks at the members and the `suspects`. Returns whether any group has changed.
     fn observe(&mut self, view: &RuleView<'_>, suspects: &[SubjectIndex], wait: u64) -> bool {
         let (fleet, now) = (&view.verdicts.overview.fleet, view.verdicts.now);
-        let flapping = if self.active.all().is_empty() {
-            HashSet::new()
-        } else {
-            view.flapping()
-        };
+        let flapping = if self.active.all().is_empty() { HashSet::new() } else { view.flapping() };
         let mut by_group = HashMap::new();
         for subject in flapping.iter().filter_map(|index| index.subject(fleet)) {
             *by_group.entry(subject.target().group.clone()).or_default() += 1;
@@ -219,12 +204,7 @@ impl BalancerWatch {
             let standing = look(index, Standing::default(), &mut awaited);
             let standing = standing.filter(|new| !new.is_plain())?;
             let (subject, index) = (index.subject(fleet)?, Some(index));
-            Some(Member {
-                subject,
-                index,
-                standing,
-                awaited,
-            })
+            Some(Member { subject, index, standing, awaited })
         });
         let added: Vec<_> = added.collect();
         self.members.retain_mut(|member| {
@@ -267,15 +247,8 @@ impl BalancerWatch {
             groups.entry(group_of(&run[0])).or_default().extend(run);
         }
         for (group, members) in groups {
-            let covered = view
-                .coverage
-                .groups
-                .get(&group)
-                .copied()
-                .unwrap_or_default();
-            let hosts = members
-                .iter()
-                .map(|member| (&member.subject, member.standing.host));
+            let covered = view.coverage.groups.get(&group).copied().unwrap_or_default();
+            let hosts = members.iter().map(|member| (&member.subject, member.standing.host));
             let pool = Pool {
                 size: covered.members + members.partition_point(|member| member.index.is_none()),
                 flapping: self.flapping.get(&group).copied().unwrap_or(0),
@@ -284,9 +257,7 @@ impl BalancerWatch {
             };
             let plan = pool.plan(rule.limits);
             for (member, placement) in members.into_iter().zip(plan.placements) {
-                let Member {
-                    subject, standing, ..
-                } = member;
+                let Member { subject, standing, .. } = member;
                 match (placement.traffic == Traffic::Off, standing.host.is_out) {
                     (true, false) if active.may_start(rule.limits) => {
                         active.start(subject.clone(), now, now);

@@ -51,16 +51,9 @@ impl CommandWatch {
         orders: &Orders,
         wait: Option<u64>,
     ) -> Option<RuleDecision> {
-        let RuleVerdicts {
-            rule,
-            overview,
-            now,
-        } = view.verdicts;
+        let RuleVerdicts { rule, overview, now } = view.verdicts;
         let parents = ParentWindows::of(overview);
-        let readings = view
-            .suspects()
-            .into_iter()
-            .filter_map(|index| view.read(index));
+        let readings = view.suspects().into_iter().filter_map(|index| view.read(index));
         let matches = readings.filter(|reading| reading.reason.is_some());
         let matches = matches.map(|reading| (reading, parents.cover(overview, reading.host)));
         let matches: Vec<_> = matches.collect();
@@ -76,8 +69,7 @@ impl CommandWatch {
         }
 
         let mut unmatched: HashSet<_> = self.selection.active().iter().collect();
-        self.awaited
-            .retain(|subject, _| unmatched.contains(subject));
+        self.awaited.retain(|subject, _| unmatched.contains(subject));
         let acts_on_zombies = rule.lists(State::Zombie) && !rule.is_about_services();
         let candidates = matches.iter().filter_map(|(reading, is_covered)| {
             let subject = reading.index.subject(&overview.fleet)?;
@@ -91,18 +83,11 @@ impl CommandWatch {
         });
         let mut candidates: Candidates = candidates.collect();
         let lingering = (unmatched.into_iter()).filter_map(|subject| {
-            Some((
-                subject.clone(),
-                lingering(view, subject, self.awaited.get(subject))?,
-            ))
+            Some((subject.clone(), lingering(view, subject, self.awaited.get(subject))?))
         });
         let lingering: Candidates = lingering.collect();
         candidates.extend_from_slice(&lingering);
-        self.inputs = Some(Inputs {
-            wait,
-            matches,
-            lingering,
-        });
+        self.inputs = Some(Inputs { wait, matches, lingering });
 
         let (selection, groups) = (&mut self.selection, &view.coverage.groups);
         if matches!(rule.action, Action::Command(_)) {
@@ -112,9 +97,7 @@ impl CommandWatch {
         }
         selection.follow_flapping(|subject| {
             !rule.outlasts_flapping()
-                && overview
-                    .find(subject)
-                    .is_some_and(|known| known.is_flapping)
+                && overview.find(subject).is_some_and(|known| known.is_flapping)
         });
         if let Some(wait) = wait {
             return Some(selection.decide(rule.limits, wait, groups, &candidates, now));
@@ -129,11 +112,8 @@ fn matching(view: &RuleView<'_>, reading: &RuleReading, is_covered_by_parent: bo
     let RuleVerdicts { rule, now, .. } = view.verdicts;
     let in_maintenance = reading.in_window || is_covered_by_parent;
     // The selection remembers when it first saw a condition.
-    let since = if reading.reason == Some(ReportedState::Lossy) {
-        now
-    } else {
-        reading.verdict.since()
-    };
+    let since =
+        if reading.reason == Some(ReportedState::Lossy) { now } else { reading.verdict.since() };
     Candidate {
         since: (!rule.waits(in_maintenance)).then_some(since),
         is_planned: in_maintenance && rule.states.contains(&ReportedState::Maintenance),
@@ -149,11 +129,7 @@ fn lingering(
     subject: &Subject,
     awaited: Option<&AwaitedServices>,
 ) -> Option<Candidate> {
-    let RuleVerdicts {
-        rule,
-        overview,
-        now,
-    } = view.verdicts;
+    let RuleVerdicts { rule, overview, now } = view.verdicts;
     let (fleet, group) = (&overview.fleet, &subject.target().group);
     let Some(index) = SubjectIndex::find(subject, fleet) else {
         return fleet.is_incomplete(group).then(Candidate::default);
@@ -170,16 +146,9 @@ fn lingering(
             || awaited.any_unheard(view.verdicts, reading.host));
     let is_up = reading.verdict.state().is_up() && !may_be_zombie;
     let flaps = || {
-        rule.outlasts_flapping()
-            && overview
-                .find(subject)
-                .is_some_and(|known| known.is_flapping)
+        rule.outlasts_flapping() && overview.find(subject).is_some_and(|known| known.is_flapping)
     };
-    let recovery = view
-        .coverage
-        .groups
-        .get(group)
-        .map_or(0, |group| group.recovery);
+    let recovery = view.coverage.groups.get(group).map_or(0, |group| group.recovery);
     (!is_up || flaps()).then(|| Candidate {
         is_up: is_up && now.since(reading.verdict.since()) >= recovery,
         is_down_in_window: is_down_in_window(view, &reading),

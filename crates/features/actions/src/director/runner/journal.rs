@@ -25,11 +25,7 @@ pub struct Journal {
 
 impl Journal {
     pub const fn new(shared: Arc<SharedOrders>) -> Self {
-        Self {
-            shared,
-            seen: 0,
-            is_dirty: false,
-        }
+        Self { shared, seen: 0, is_dirty: false }
     }
 
     /// Returns for how long a state must last until the rule acts, ns.
@@ -131,10 +127,8 @@ impl Journal {
         }
         let mut saved = self.shared.of(&rule.name);
         if rule.trigger != Trigger::Verdicts {
-            let published: HashSet<_> = saved
-                .iter()
-                .map(|target_orders| target_orders.newest.subject())
-                .collect();
+            let published: HashSet<_> =
+                saved.iter().map(|target_orders| target_orders.newest.subject()).collect();
             let is_withheld =
                 |target_orders: &TargetOrders| !published.contains(&target_orders.newest.subject());
             saved.extend(orders.left().into_iter().filter(is_withheld));
@@ -152,9 +146,5 @@ fn is_idempotent(rule: &ActionRule) -> bool {
 /// Returns how long after `now` the rule repeats these orders, if it does.
 fn repeat_in(rule: &ActionRule, orders: &TargetOrders, now: Moment) -> Option<Duration> {
     let repeat = rule.repeat?;
-    Some(if is_idempotent(rule) {
-        Duration::ZERO
-    } else {
-        repeat.saturating_sub(orders.age(now))
-    })
+    Some(if is_idempotent(rule) { Duration::ZERO } else { repeat.saturating_sub(orders.age(now)) })
 }

@@ -98,10 +98,7 @@ pub fn new_hosts(
     let Some(old) = &last.fleet else {
         // With shards, the last run knew only its own.
         let added = overview.own.live.last_run.new_targets.get();
-        let added = added
-            .filter(|_| !overview.is_shared())
-            .into_iter()
-            .flatten();
+        let added = added.filter(|_| !overview.is_shared()).into_iter().flatten();
         let added = added.filter(|id| overview.fleet.find(id).is_some_and(awaits_services));
         return added.cloned().map(Subject::Target).collect();
     };
@@ -110,8 +107,7 @@ pub fn new_hosts(
         let mut served: HashSet<_> = old.iter().filter_map(|(_, host)| address(host)).collect();
         for subject in last.active.iter().chain(&last.unheard) {
             let host = old.find(subject.target()).and_then(|host| old.target(host));
-            host.and_then(address)
-                .map(|address| served.remove(&address));
+            host.and_then(address).map(|address| served.remove(&address));
         }
         served
     });
@@ -119,10 +115,7 @@ pub fn new_hosts(
         let SubjectIndex::Target(host) = index else {
             return None;
         };
-        let target = overview
-            .fleet
-            .target(host)
-            .filter(|_| awaits_services(host))?;
+        let target = overview.fleet.target(host).filter(|_| awaits_services(host))?;
         let id = overview.fleet.id_of(target);
         let is_known = old.is_incomplete(&id.group)
             || old.find(&id).is_some()

@@ -12,10 +12,7 @@ use crate::{Action, RoutingKey, Webhook};
 
 mod repeats;
 
-const TERM: Term = Term {
-    token: None,
-    until: BootTime(u64::MAX),
-};
+const TERM: Term = Term { token: None, until: BootTime(u64::MAX) };
 
 fn rule(format: MessageFormat, urls: &[&str]) -> Arc<ActionRule> {
     let action = Action::Webhook(Webhook {
@@ -38,10 +35,7 @@ fn pagerduty(key: &str) -> MessageFormat {
 }
 
 fn sized(id: &str, affected: u32) -> Incident {
-    Incident {
-        affected,
-        ..incident(id)
-    }
+    Incident { affected, ..incident(id) }
 }
 
 /// A monitor that leads, with one rule.
@@ -60,11 +54,7 @@ impl Leader {
             live.extensions.board::<SharedOrders>(),
         );
         runner.leads = true;
-        Self {
-            live,
-            runner,
-            now: Moment(0),
-        }
+        Self { live, runner, now: Moment(0) }
     }
 
     /// Returns another monitor, or this one after a restart, that knows these orders and incidents.
@@ -114,11 +104,7 @@ impl Leader {
         }
         let text = |event: &ActionEvent| {
             let notice = event.incident.as_ref().unwrap();
-            let word = if notice.update {
-                "update"
-            } else {
-                event.action.name()
-            };
+            let word = if notice.update { "update" } else { event.action.name() };
             format!("{word} {}", notice.report.affected)
         };
         messages.iter().flatten().map(text).collect()
@@ -239,11 +225,9 @@ fn reminders_pause_while_all_hosts_are_back() {
 #[test]
 fn only_the_first_message_to_a_webhook_is_retried_after_the_recovery() {
     let failure = Err(FailureKind::Transient);
-    for (is_command, first, expected) in [
-        (true, failure, &[][..]),
-        (false, Ok(()), &[]),
-        (false, failure, &["start 1"]),
-    ] {
+    for (is_command, first, expected) in
+        [(true, failure, &[][..]), (false, Ok(()), &[]), (false, failure, &["start 1"])]
+    {
         let mut leader = Leader::new(MessageFormat::Slack);
         if is_command {
             leader.runner = RuleRunner::new(0, ActionRule::pager("tell").into(), Arc::default());
@@ -257,10 +241,7 @@ fn only_the_first_message_to_a_webhook_is_retried_after_the_recovery() {
         assert_eq!(leader.run(300, Ok(())), expected);
         let mut ended = sized("a", 0);
         (ended.headline.ended, ended.recovered) = (Some(1), Some(1));
-        leader
-            .live
-            .incidents
-            .publish(Vec::new(), vec![ended.into()]);
+        leader.live.incidents.publish(Vec::new(), vec![ended.into()]);
         assert_eq!(leader.run(300, Ok(())), ["end 0"]);
     }
 }
@@ -297,10 +278,9 @@ fn incident_subject() -> Subject {
 
 #[test]
 fn suspended_rule_only_repeats_what_alertmanager_has() {
-    for (format, expected) in [
-        (MessageFormat::Alertmanager, &["start 20"][..]),
-        (MessageFormat::Slack, &[]),
-    ] {
+    for (format, expected) in
+        [(MessageFormat::Alertmanager, &["start 20"][..]), (MessageFormat::Slack, &[])]
+    {
         let mut leader = Leader::new(format.clone());
         leader.show([sized("a", 20)]);
         leader.run(1, Ok(()));
@@ -354,9 +334,7 @@ fn figures_from_before_a_gap_are_no_update() {
     second.show([sized("a", 60)]);
     assert_eq!(second.run(9, Ok(())), ["update 60"]);
     first.hear(&second);
-    first
-        .runner
-        .poll_incidents(&Severity::ALL, &first.live, true, first.now);
+    first.runner.poll_incidents(&Severity::ALL, &first.live, true, first.now);
     assert!(first.run(9, Ok(())).is_empty());
 }
 
@@ -369,9 +347,7 @@ impl Leader {
 
     /// Returns the first messages of the next minute, and after how many seconds they start.
     fn first_messages(&mut self) -> Option<(u32, Vec<Vec<ActionEvent>>)> {
-        (0..60)
-            .map(|second| (second, self.start(1)))
-            .find(|(_, messages)| !messages.is_empty())
+        (0..60).map(|second| (second, self.start(1))).find(|(_, messages)| !messages.is_empty())
     }
 }
 
@@ -429,10 +405,7 @@ fn follower_pages_once_for_an_incident_that_the_leader_lacks() {
         let mut leader = Leader::new(pagerduty("key"));
         let mut follower = leader.follower();
         follower.show([sized("a", 1)]);
-        leader
-            .live
-            .incidents
-            .hear(sized("a", 1).headline, Moment(0));
+        leader.live.incidents.hear(sized("a", 1).headline, Moment(0));
         let (delay, page) = follower.first_messages().unwrap();
         assert_eq!(delay, 15);
         leader.hear(&follower);
@@ -446,10 +419,7 @@ fn follower_pages_once_for_an_incident_that_the_leader_lacks() {
             follower.hear(&leader);
         }
         for _ in 0..2 {
-            assert_eq!(
-                [leader.first_messages(), follower.first_messages()],
-                [None, None]
-            );
+            assert_eq!([leader.first_messages(), follower.first_messages()], [None, None]);
         }
     }
 }

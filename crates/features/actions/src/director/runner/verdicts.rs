@@ -178,11 +178,8 @@ impl VerdictWatch {
         }
         let held_back = decision.held_back.iter();
         let none_up = held_back.filter(|(_, limit)| *limit == RuleLimit::NoneUp);
-        self.skipped = [
-            decision.over_at_most.values().sum(),
-            decision.over_per_minute,
-            none_up.count(),
-        ];
+        self.skipped =
+            [decision.over_at_most.values().sum(), decision.over_per_minute, none_up.count()];
         Some(decision)
     }
 
@@ -232,12 +229,7 @@ impl VerdictWatch {
         now: Moment,
     ) -> bool {
         let subject = event.subject();
-        let known = RuleVerdicts {
-            rule,
-            overview,
-            now,
-        }
-        .find(&subject);
+        let known = RuleVerdicts { rule, overview, now }.find(&subject);
         if !known.is_some_and(|known| rule.may_begin(&known)) {
             return false;
         }
@@ -300,11 +292,7 @@ fn warn_of_limit(
 fn limit_notes(rule: &ActionRule, decision: &RuleDecision, fleet: &Fleet) -> Vec<String> {
     const MAX_NAMED: usize = 3;
     let (limits, name) = (rule.limits, &rule.name);
-    let noun = if rule.is_about_services() {
-        "service"
-    } else {
-        "host"
-    };
+    let noun = if rule.is_about_services() { "service" } else { "host" };
     let dry_run = if rule.dry_run { " (dry run)" } else { "" };
     let held_back = |count: usize| {
         let plural = if count == 1 { "" } else { "s" };
@@ -315,17 +303,11 @@ fn limit_notes(rule: &ActionRule, decision: &RuleDecision, fleet: &Fleet) -> Vec
         let subjects = decision.held_back.iter();
         let subjects = subjects.filter(|(subject, limit)| is_meant(subject, *limit));
         let hosts: Vec<_> = subjects.map(|(subject, _)| subject.target()).collect();
-        text::names(
-            hosts.iter().map(|&id| fleet.shown(id.clone()).to_string()),
-            MAX_NAMED,
-        )
+        text::names(hosts.iter().map(|&id| fleet.shown(id.clone()).to_string()), MAX_NAMED)
     };
     let mut notes = Vec::new();
     let at_most = format!("its limit at_most of {}% is reached", limits.at_most);
-    let none_up = format!(
-        "no {noun} there is up, so {} stay in service",
-        decision.spared()
-    );
+    let none_up = format!("no {noun} there is up, so {} stay in service", decision.spared());
     for (is_none_up, reason) in [(false, at_most), (true, none_up)] {
         let groups = decision.over_at_most.iter();
         let groups = groups.filter(|(group, _)| decision.none_up.contains(*group) == is_none_up);

@@ -85,11 +85,7 @@ impl<'a> RuleView<'a> {
             verdicts,
             coverage,
             observation,
-            lossy: if acts_on_loss {
-                overview.lossy_targets()
-            } else {
-                Vec::new()
-            },
+            lossy: if acts_on_loss { overview.lossy_targets() } else { Vec::new() },
             windows: overview.own.live.maintenance.current(),
         }
     }
@@ -135,13 +131,9 @@ impl<'a> RuleView<'a> {
             let services = overview.flapping_services().into_iter();
             let services = services.filter(|(_, service)| rule.scope.has_service(service));
             if rule.is_about_services() {
-                services
-                    .map(|(index, _)| SubjectIndex::Service(index))
-                    .collect()
+                services.map(|(index, _)| SubjectIndex::Service(index)).collect()
             } else {
-                services
-                    .map(|(_, service)| SubjectIndex::Target(service.target))
-                    .collect()
+                services.map(|(_, service)| SubjectIndex::Target(service.target)).collect()
             }
         };
         flapping.retain(|&index| self.covers(index));
@@ -152,22 +144,14 @@ impl<'a> RuleView<'a> {
         let (verdicts, rule, overview) =
             (self.verdicts, self.verdicts.rule, self.verdicts.overview);
         let (host, service, [announced, verdict], in_window) = match index {
-            SubjectIndex::Target(host) => (
-                host,
-                None,
-                verdicts.of_host(host),
-                self.is_host_in_window(host),
-            ),
+            SubjectIndex::Target(host) => {
+                (host, None, verdicts.of_host(host), self.is_host_in_window(host))
+            }
             SubjectIndex::Service(index) => {
                 let service = overview.fleet.service(index)?;
                 let in_window = overview.maintenance.contains_key(&service.target)
                     || self.is_known_dead(index, service);
-                (
-                    service.target,
-                    Some(service),
-                    verdicts.of_service(index),
-                    in_window,
-                )
+                (service.target, Some(service), verdicts.of_service(index), in_window)
             }
         };
         let is_lossy = service.is_none() && self.lossy.binary_search(&host).is_ok();

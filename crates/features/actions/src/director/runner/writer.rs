@@ -22,20 +22,11 @@ pub struct OrderWriter<'a> {
 
 impl<'a> OrderWriter<'a> {
     pub const fn new(rule: &'a ActionRule, orders: &'a mut Orders, now: Moment) -> Self {
-        Self {
-            rule,
-            orders,
-            now,
-            dropped: 0,
-        }
+        Self { rule, orders, now, dropped: 0 }
     }
 
     const fn verdicts<'b>(&'b self, overview: &'b Overview<'b>) -> RuleVerdicts<'b> {
-        RuleVerdicts {
-            rule: self.rule,
-            overview,
-            now: self.now,
-        }
+        RuleVerdicts { rule: self.rule, overview, now: self.now }
     }
 
     /// Restarts the action on a target whose labels or address have changed, if the receiver takes it for another target now.
@@ -50,17 +41,8 @@ impl<'a> OrderWriter<'a> {
             return;
         }
         self.order(overview, subject, ActionPhase::End, None);
-        let new = ActionEvent::new(
-            &self.rule.name,
-            ActionPhase::Start,
-            subject,
-            SystemTime::now(),
-        );
-        self.add(ActionEvent {
-            id: new.id,
-            time: new.time,
-            ..renewed
-        });
+        let new = ActionEvent::new(&self.rule.name, ActionPhase::Start, subject, SystemTime::now());
+        self.add(ActionEvent { id: new.id, time: new.time, ..renewed });
     }
 
     /// Adds another order if the state of a target that the rule acts on has changed.
@@ -89,10 +71,7 @@ impl<'a> OrderWriter<'a> {
         if let Some(known) = self.verdicts(overview).find(subject) {
             event = event.about(&overview.fleet, known.target);
             event.to = known.verdict.state().into();
-            let reason = self
-                .rule
-                .reason_for(&known)
-                .filter(|_| action == ActionPhase::Start);
+            let reason = self.rule.reason_for(&known).filter(|_| action == ActionPhase::Start);
             event.to = reason.unwrap_or(event.to);
             event.set_cause(match (event.to, known.maintenance, known.loss) {
                 (ReportedState::Maintenance, Some(window), _) => {

@@ -31,9 +31,8 @@ struct RecordId {
 }
 
 fn read<R: DeserializeOwned>(folder: &Path) -> Vec<R> {
-    let saved = FILE.read(folder, |json| {
-        FILE.parse_json(&json, |saved: &SavedActions<R>| saved.format)
-    });
+    let saved =
+        FILE.read(folder, |json| FILE.parse_json(&json, |saved: &SavedActions<R>| saved.format));
     saved.map(|saved| saved.records).unwrap_or_default()
 }
 

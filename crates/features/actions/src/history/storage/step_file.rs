@@ -40,10 +40,7 @@ impl StepFile {
         let path = folder.join(NAME);
         files::remove_unfinished(&path);
         match read_lines(&path, log) {
-            Ok(lines) => Self {
-                lines,
-                newest: log.newest(),
-            },
+            Ok(lines) => Self { lines, newest: log.newest() },
             Err(error) if error.kind() == io::ErrorKind::NotFound => Self::default(),
             Err(error) => {
                 let _ = unread::set_aside(&path);

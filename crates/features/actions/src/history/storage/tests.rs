@@ -16,10 +16,7 @@ fn step(id: u64) -> Value {
 impl HistoryStorage {
     async fn start(folder: &Path) -> Self {
         let storage = Self::new(Arc::default(), folder.into());
-        read(folder)
-            .await
-            .finish(|saved| storage.restore(saved))
-            .await;
+        read(folder).await.finish(|saved| storage.restore(saved)).await;
         storage
     }
 
@@ -48,12 +45,7 @@ async fn records_are_saved_while_the_monitor_runs() {
     let storage = HistoryStorage::start(folder.path()).await;
     let keep = tokio::spawn(storage.clone().keep());
     let file = folder.path().join(step_file::NAME);
-    let lines = || {
-        fs::read_to_string(&file)
-            .unwrap_or_default()
-            .lines()
-            .count()
-    };
+    let lines = || fs::read_to_string(&file).unwrap_or_default().lines().count();
     let until_saved = async {
         for id in 1..=2 {
             storage.add(step(id));
@@ -83,10 +75,7 @@ async fn file_is_rewritten_only_when_many_lines_are_dropped() {
     storage.save([limit]);
     let lines = fs::read_to_string(&file).unwrap().lines().count();
     assert_eq!(lines, MAX_PER_TARGET);
-    assert_eq!(
-        HistoryStorage::start(folder.path()).await.ids(),
-        storage.ids()
-    );
+    assert_eq!(HistoryStorage::start(folder.path()).await.ids(), storage.ids());
 }
 
 #[tokio::test]

@@ -37,14 +37,8 @@ fn addresses(hosts: u32, out: usize, is_full: bool) -> GroupAddresses {
     let rule = ActionRule::sample("names", crate::Trigger::Verdicts, Action::Dns(zone()));
     let active = fleet.iter().take(out);
     let rule_targets = RuleTargets {
-        active: active
-            .map(|(_, target)| Subject::Target(fleet.id_of(target)))
-            .collect(),
-        overrun: if is_full {
-            ["Web".into()].into()
-        } else {
-            BTreeSet::new()
-        },
+        active: active.map(|(_, target)| Subject::Target(fleet.id_of(target))).collect(),
+        overrun: if is_full { ["Web".into()].into() } else { BTreeSet::new() },
         ..RuleTargets::default()
     };
     in_service(&rule, &fleet, &rule_targets)
@@ -62,9 +56,7 @@ fn ask(
     if let Some(payload) = edns {
         question.set_edns(Edns::new().set_max_payload(payload).clone());
     }
-    let answer = zone()
-        .answer(&question.to_vec().unwrap(), Some(addresses), by_tcp)
-        .unwrap();
+    let answer = zone().answer(&question.to_vec().unwrap(), Some(addresses), by_tcp).unwrap();
     assert!(by_tcp || answer.len() <= usize::from(edns.unwrap_or(512).min(MAX_UDP)));
     Message::from_vec(&answer).unwrap()
 }
@@ -73,13 +65,7 @@ fn ask(
 fn group_is_answered_with_hosts_in_service_and_never_empty() {
     for (out, is_full, expected) in [(0, false, 4), (1, false, 3), (1, true, 4), (4, false, 4)] {
         let addresses = addresses(4, out, is_full);
-        let answer = ask(
-            "web.HOSTS.example.org.",
-            RecordType::A,
-            &addresses,
-            None,
-            false,
-        );
+        let answer = ask("web.HOSTS.example.org.", RecordType::A, &addresses, None, false);
         assert!(answer.metadata.authoritative);
         assert_eq!(answer.answers.len(), expected, "{out} out, full: {is_full}");
         assert!(answer.answers.iter().all(|record| record.ttl == 5));
@@ -90,45 +76,16 @@ fn group_is_answered_with_hosts_in_service_and_never_empty() {
 fn other_questions_are_answered() {
     let addresses = addresses(4, 0, false);
     for (name, kind, code, records) in [
-        (
-            "web.hosts.example.org.",
-            RecordType::AAAA,
-            ResponseCode::NoError,
-            [0, 1],
-        ),
-        (
-            "hosts.example.org.",
-            RecordType::SOA,
-            ResponseCode::NoError,
-            [1, 0],
-        ),
-        (
-            "hosts.example.org.",
-            RecordType::A,
-            ResponseCode::NoError,
-            [0, 1],
-        ),
-        (
-            "db.hosts.example.org.",
-            RecordType::A,
-            ResponseCode::NXDomain,
-            [0, 1],
-        ),
-        (
-            "*.hosts.example.org.",
-            RecordType::A,
-            ResponseCode::NXDomain,
-            [0, 1],
-        ),
+        ("web.hosts.example.org.", RecordType::AAAA, ResponseCode::NoError, [0, 1]),
+        ("hosts.example.org.", RecordType::SOA, ResponseCode::NoError, [1, 0]),
+        ("hosts.example.org.", RecordType::A, ResponseCode::NoError, [0, 1]),
+        ("db.hosts.example.org.", RecordType::A, ResponseCode::NXDomain, [0, 1]),
+        ("*.hosts.example.org.", RecordType::A, ResponseCode::NXDomain, [0, 1]),
         ("example.org.", RecordType::A, ResponseCode::Refused, [0, 0]),
     ] {
         let answer = ask(name, kind, &addresses, Some(4096), false);
         let found = [answer.answers.len(), answer.authorities.len()];
-        assert_eq!(
-            (answer.metadata.response_code, found),
-            (code, records),
-            "{name} {kind}"
-        );
+        assert_eq!((answer.metadata.response_code, found), (code, records), "{name} {kind}");
     }
 }
 
@@ -146,13 +103,7 @@ fn monitor_without_targets_refers_resolvers_to_another() {
 fn oversized_answer_is_truncated_and_marked() {
     let addresses = addresses(200, 0, false);
     let ask = |edns, by_tcp| {
-        let answer = ask(
-            "web.hosts.example.org.",
-            RecordType::A,
-            &addresses,
-            edns,
-            by_tcp,
-        );
+        let answer = ask("web.hosts.example.org.", RecordType::A, &addresses, edns, by_tcp);
         (answer.answers.len(), answer.metadata.truncation)
     };
     let (few, is_cut) = ask(None, false);

@@ -49,17 +49,11 @@ fn render(template: &str, fleet: &Fleet) -> Result<String, String> {
 
 #[test]
 fn group_without_addresses_keeps_a_valid_entry() {
-    let unresolved = Target {
-        address: None,
-        ..target("a")
-    };
+    let unresolved = Target { address: None, ..target("a") };
     for targets in [vec![], vec![Some(unresolved)]] {
         let fleet = Fleet::of_group("web", targets);
         let nginx = render(NGINX, &fleet).unwrap();
-        assert!(
-            nginx.contains("\"web\" {\n    server 127.0.0.1:1 down;"),
-            "{nginx}"
-        );
+        assert!(nginx.contains("\"web\" {\n    server 127.0.0.1:1 down;"), "{nginx}");
         let envoy = render(ENVOY, &fleet).unwrap();
         assert!(envoy.ends_with("- lb_endpoints: []\n"), "{envoy}");
     }
@@ -67,30 +61,15 @@ fn group_without_addresses_keeps_a_valid_entry() {
 
 #[test]
 fn envoy_gets_only_one_cluster() {
-    let second = Target {
-        class: probe_common::index::ClassIndex(1),
-        ..target("b")
-    };
+    let second = Target { class: probe_common::index::ClassIndex(1), ..target("b") };
     let mut fleet = Fleet::of_group("web", vec![Some(target("a"))]);
-    fleet.groups.push(Group {
-        name: "db".into(),
-        ..fleet.groups[0].clone()
-    });
-    assert_eq!(
-        render(ENVOY, &fleet)
-            .unwrap()
-            .matches("cluster_name")
-            .count(),
-        1
-    );
+    fleet.groups.push(Group { name: "db".into(), ..fleet.groups[0].clone() });
+    assert_eq!(render(ENVOY, &fleet).unwrap().matches("cluster_name").count(), 1);
     fleet.classes.push(fleet.classes[0].clone());
     fleet.classes[1].group = 1;
     fleet.targets.push(Some(second));
     let error = render(ENVOY, &fleet).unwrap_err();
-    assert!(
-        error.contains("web, db: write one action for each"),
-        "{error}"
-    );
+    assert!(error.contains("web, db: write one action for each"), "{error}");
 }
 
 #[tokio::test]
@@ -99,10 +78,8 @@ async fn new_monitor_does_not_put_back_who_may_be_down() {
     let path = folder.path().join("up.conf");
     let (file, rule) = rule(&path, "{% for t in targets %}{{ t.target }} {% endfor %}");
     let live = Arc::new(Live::new(Table::in_memory(2).unwrap().into(), 2, 1));
-    live.fleet.store(Arc::new(Fleet::of_group(
-        "web",
-        ["a", "b"].map(|name| Some(target(name))).into(),
-    )));
+    live.fleet
+        .store(Arc::new(Fleet::of_group("web", ["a", "b"].map(|name| Some(target(name))).into())));
     fs::write(&path, "a, as before").unwrap();
     let rule_targets = Arc::new(LatestRuleTargets::from_pointee(RuleTargets::default()));
     let metrics = Arc::new(ActionMetrics::new(&Arc::default()));
@@ -124,10 +101,7 @@ async fn new_monitor_does_not_put_back_who_may_be_down() {
     judge(1, State::Dead);
     sleep(CHECK_INTERVAL * 5).await;
     assert_eq!(fs::read_to_string(&path).unwrap(), "a, as before");
-    let dead = TargetId {
-        group: "web".into(),
-        target: "b".into(),
-    };
+    let dead = TargetId { group: "web".into(), target: "b".into() };
     rule_targets.store(Some(Arc::new(RuleTargets {
         active: [Subject::Target(dead)].into(),
         ..RuleTargets::default()

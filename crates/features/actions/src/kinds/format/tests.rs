@@ -4,10 +4,7 @@ use super::*;
 use crate::incident_event;
 
 fn event(action: ActionPhase, summary: &str) -> ActionEvent {
-    let report = IncidentReport {
-        summary: summary.to_owned(),
-        ..(&incident("a1")).into()
-    };
+    let report = IncidentReport { summary: summary.to_owned(), ..(&incident("a1")).into() };
     incident_event("tell", action, report, false)
 }
 
@@ -68,13 +65,8 @@ fn every_format_has_the_end_of_the_output_within_its_limit() {
 fn long_summary_fits_the_limit_of_each_service() {
     let length = |text: &Value| text.as_str().unwrap().chars().count();
     assert!(
-        length(
-            &json(
-                &MessageFormat::Discord,
-                ActionPhase::Start,
-                &"*".repeat(5_000)
-            )["content"]
-        ) <= 2_000
+        length(&json(&MessageFormat::Discord, ActionPhase::Start, &"*".repeat(5_000))["content"])
+            <= 2_000
     );
     let wide = "😀".repeat(5_000);
     let pagerduty = MessageFormat::PagerDuty(RoutingKey("k".into()));
@@ -91,27 +83,12 @@ fn long_summary_fits_the_limit_of_each_service() {
 #[test]
 fn end_resolves_what_the_start_has_triggered() {
     let phases = [ActionPhase::Start, ActionPhase::End];
-    let [start, end] = phases.map(|phase| {
-        json(
-            &MessageFormat::PagerDuty(RoutingKey("k".into())),
-            phase,
-            "down",
-        )
-    });
+    let [start, end] =
+        phases.map(|phase| json(&MessageFormat::PagerDuty(RoutingKey("k".into())), phase, "down"));
+    assert_eq!([&start["event_action"], &end["event_action"]], ["trigger", "resolve"]);
+    assert_eq!([&start["dedup_key"], &end["dedup_key"]], ["heartprobe-a1"; 2]);
     assert_eq!(
-        [&start["event_action"], &end["event_action"]],
-        ["trigger", "resolve"]
-    );
-    assert_eq!(
-        [&start["dedup_key"], &end["dedup_key"]],
-        ["heartprobe-a1"; 2]
-    );
-    assert_eq!(
-        [
-            &start["routing_key"],
-            &start["payload"]["severity"],
-            &start["payload"]["source"]
-        ],
+        [&start["routing_key"], &start["payload"]["severity"], &start["payload"]["source"]],
         ["k", "critical", "rack=r7"]
     );
     let [start, end] = phases.map(|phase| json(&MessageFormat::Alertmanager, phase, "down"));
@@ -146,10 +123,7 @@ fn only_a_recovery_is_called_resolved() {
         format!("{}: {}", event.to.name(), Entry::of(&event).unwrap().text())
     };
     assert_eq!(closing(|_| {}), "up: RESOLVED r7");
-    assert_eq!(
-        closing(|incident| incident.withdrawn = 1),
-        "unknown: CLOSED r7"
-    );
+    assert_eq!(closing(|incident| incident.withdrawn = 1), "unknown: CLOSED r7");
     assert_eq!(
         closing(|incident| {
             incident.successors =
@@ -167,16 +141,9 @@ fn only_a_recovery_is_called_resolved() {
 fn only_a_new_critical_incident_is_urgent_in_ntfy() {
     let priority = |phase| {
         let headers = MessageFormat::Ntfy.headers(&[event(phase, "down")]);
-        headers
-            .into_iter()
-            .find(|(name, _)| name == "x-priority")
-            .unwrap()
-            .1
+        headers.into_iter().find(|(name, _)| name == "x-priority").unwrap().1
     };
-    assert_eq!(
-        [ActionPhase::Start, ActionPhase::End].map(priority),
-        ["5", "3"]
-    );
+    assert_eq!([ActionPhase::Start, ActionPhase::End].map(priority), ["5", "3"]);
 }
 
 #[test]
@@ -191,11 +158,7 @@ fn alert_fires_for_a_day_and_ends_in_the_past() {
         };
         let alert = alertmanager::alert(
             action,
-            &IncidentNotice {
-                report,
-                update: false,
-                output: None,
-            },
+            &IncidentNotice { report, update: false, output: None },
             now,
         );
         ["startsAt", "endsAt"].map(|key| alert[key].as_str().unwrap().to_owned())
@@ -227,10 +190,7 @@ fn discord_gets_version_10_and_confirms_each_message() {
     ] {
         let url = format!("https://api.example.org{configured}");
         let endpoint = |format: MessageFormat| format.endpoint(&url.parse().unwrap());
-        assert_eq!(
-            endpoint(MessageFormat::Discord),
-            format!("https://api.example.org{expected}")
-        );
+        assert_eq!(endpoint(MessageFormat::Discord), format!("https://api.example.org{expected}"));
         assert_eq!(endpoint(MessageFormat::Slack), url);
     }
 }

@@ -9,11 +9,7 @@ use heartprobe_verdicts::{
 /// Returns the words of 0.8.0, and the sentence in parentheses if it differs.
 pub fn both_wordings(facts: &CauseFacts) -> String {
     let (words, sentence) = (words_of_0_8_0(facts), facts.to_string());
-    if words == sentence {
-        words
-    } else {
-        format!("{words} ({sentence})")
-    }
+    if words == sentence { words } else { format!("{words} ({sentence})") }
 }
 
 /// Of several dead services, 0.8.0 named only the first to die.
@@ -23,10 +19,7 @@ fn words_of_0_8_0(facts: &CauseFacts) -> String {
     }
     let mut first = facts.clone();
     first.names.truncate(1);
-    first.wrong_key &= !first
-        .names
-        .iter()
-        .any(|name| facts.details.failed.contains(name));
+    first.wrong_key &= !first.names.iter().any(|name| facts.details.failed.contains(name));
     first.words()
 }
 
@@ -56,15 +49,9 @@ mod tests {
             service: "app".into(),
             failure: CheckFailure::new(CheckFailureKind::HttpStatus, 503, b"", b""),
         }];
-        let both = ["app", "db"].map(|name| DeadService {
-            name: name.into(),
-            has_failed: true,
-        });
+        let both = ["app", "db"].map(|name| DeadService { name: name.into(), has_failed: true });
         for (cause, expected) in [
-            (
-                Cause::Missed(3),
-                "3 missed in a row (no reply to 3 probes in a row)",
-            ),
+            (Cause::Missed(3), "3 missed in a row (no reply to 3 probes in a row)"),
             (Cause::FailureReported("app".into()), "app reported failure"),
             (
                 Cause::FailureReported("app".into()).with_checks(checks),

@@ -46,9 +46,7 @@ pub(crate) fn warn_of_unended(orders: &[TargetOrders]) {
 /// Returns the targets of these orders, for people.
 pub(super) fn targets(orders: &[TargetOrders]) -> String {
     let named = orders.iter().take(MAX_NAMED);
-    let mut named: Vec<_> = named
-        .map(|orders| orders.newest.subject().to_string())
-        .collect();
+    let mut named: Vec<_> = named.map(|orders| orders.newest.subject().to_string()).collect();
     let more = orders.len() - named.len();
     if more > 0 {
         named.push(format!("{more} more"));

@@ -45,9 +45,8 @@ impl LaterFile {
         let is_readable = |orders: &&TargetOrders| orders.is_readable_by(release);
         let (mut main, newer): (Vec<_>, Vec<_>) = unfinished.into_iter().partition(is_readable);
         let recent = finished.iter().copied();
-        let recent: Vec<_> = recent
-            .filter(|orders| !self.finished.contains(&orders.newest.id))
-            .collect();
+        let recent: Vec<_> =
+            recent.filter(|orders| !self.finished.contains(&orders.newest.id)).collect();
         let is_unchanged = recent.len() <= MAX_RECENT
             && recent.iter().all(is_readable)
             && (!finished.is_empty() || self.finished.is_empty())
@@ -73,11 +72,7 @@ fn encode(content: &impl Serialize) -> Vec<u8> {
 
 fn encode_main(orders: &[&TargetOrders]) -> Vec<u8> {
     let orders: Vec<_> = orders.iter().copied().map(to_stored).collect();
-    if orders.is_empty() {
-        Vec::new()
-    } else {
-        encode(&orders)
-    }
+    if orders.is_empty() { Vec::new() } else { encode(&orders) }
 }
 
 /// Drops the details of a finished order's incident. The rest must stay: a monitor whose start is
@@ -122,11 +117,7 @@ impl StoredOrders {
         let current: HashSet<_> = main.iter().map(|orders| orders.newest.subject()).collect();
         orders.retain(|orders| !current.contains(&orders.newest.subject()));
         orders.extend(main.into_iter().chain(unfinished));
-        Self {
-            orders,
-            later,
-            failure,
-        }
+        Self { orders, later, failure }
     }
 }
 

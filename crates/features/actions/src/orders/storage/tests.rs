@@ -46,17 +46,11 @@ fn newer_kinds_are_saved_apart_and_an_unreadable_order_spoils_no_other() {
     let orders = [Down, Certificate, Unwatched].map(crate::orders::topic::tests::orders);
     for (release, visible) in [(Release::V0_2, 1), (Release::V0_3, 2)] {
         let folder = tempfile::tempdir().unwrap();
-        let open = || {
-            ActionStorage::open(folder.path(), Arc::default())
-                .unwrap()
-                .readable_by(release)
-        };
+        let open =
+            || ActionStorage::open(folder.path(), Arc::default()).unwrap().readable_by(release);
         open().write_orders("page".into(), &orders);
         let actions = folder.path().join("actions");
-        assert_eq!(
-            removed(&actions, |_| false),
-            [("page".into(), orders[..visible].to_vec())]
-        );
+        assert_eq!(removed(&actions, |_| false), [("page".into(), orders[..visible].to_vec())]);
         let file = file(&actions, "page");
         let text = fs::read_to_string(&file).unwrap();
         fs::write(file, text.replacen('[', r#"[{"newest": "later"},"#, 1)).unwrap();
@@ -67,10 +61,7 @@ fn newer_kinds_are_saved_apart_and_an_unreadable_order_spoils_no_other() {
 #[test]
 fn removed_rule_is_found_by_what_it_still_does() {
     let folder = tempfile::tempdir().unwrap();
-    let target = Subject::Target(TargetId {
-        group: "web".into(),
-        target: "a".into(),
-    });
+    let target = Subject::Target(TargetId { group: "web".into(), target: "a".into() });
     let orders = TargetOrders {
         newest: ActionEvent::new("drain", ActionPhase::Start, &target, SystemTime::now()),
         waiting: VecDeque::new(),
@@ -82,19 +73,13 @@ fn removed_rule_is_found_by_what_it_still_does() {
         has_failed: false,
     };
     let orders = serde_json::to_vec(&[orders]).unwrap();
-    for (name, content) in [
-        ("drain.json", &*orders),
-        ("kept.json", &*orders),
-        ("done.json", b"[]"),
-        (HELD, b""),
-    ] {
+    for (name, content) in
+        [("drain.json", &*orders), ("kept.json", &*orders), ("done.json", b"[]"), (HELD, b"")]
+    {
         fs::write(folder.path().join(name), content).unwrap();
     }
     let removed = removed(folder.path(), |rule| rule == "kept");
-    let removed: Vec<_> = removed
-        .iter()
-        .map(|(name, orders)| (&**name, targets(orders)))
-        .collect();
+    let removed: Vec<_> = removed.iter().map(|(name, orders)| (&**name, targets(orders))).collect();
     assert_eq!(removed, [("drain", "web a".to_owned())]);
 }
 
@@ -177,10 +162,7 @@ fn failed_write_is_repeated() {
 
 /// Returns the delivered order of the rule `drain` for a host, at a second.
 fn delivered(host: usize, action: ActionPhase, second: u64) -> TargetOrders {
-    let target = Subject::Target(TargetId {
-        group: "web".into(),
-        target: host.to_string().into(),
-    });
+    let target = Subject::Target(TargetId { group: "web".into(), target: host.to_string().into() });
     let time = SystemTime::UNIX_EPOCH + Duration::from_secs(second);
     let newest = ActionEvent::new("drain", action, &target, time);
     serde_json::from_value(serde_json::json!({"newest": newest, "waiting": []})).unwrap()
@@ -192,9 +174,7 @@ fn finished_orders_are_rewritten_only_in_batches_and_none_is_lost() {
 
     let folder = tempfile::tempdir().unwrap();
     let open = || ActionStorage::open(folder.path(), Arc::default()).unwrap();
-    let mut orders: Vec<_> = (0..100)
-        .map(|host| delivered(host, ActionPhase::End, 0))
-        .collect();
+    let mut orders: Vec<_> = (0..100).map(|host| delivered(host, ActionPhase::End, 0)).collect();
     // So 0.9.0 leaves them.
     open().write("drain".into(), serde_json::to_vec(&orders).unwrap());
     let (mut rewrites, mut last) = (0, None);
@@ -220,10 +200,7 @@ fn finished_orders_are_rewritten_only_in_batches_and_none_is_lost() {
     }
     assert_eq!(rewrites, 2);
     open().write_orders("drain".into(), &[]);
-    assert_eq!(
-        fs::read_dir(folder.path().join("actions")).unwrap().count(),
-        0
-    );
+    assert_eq!(fs::read_dir(folder.path().join("actions")).unwrap().count(), 0);
 }
 
 #[test]

@@ -23,10 +23,7 @@ enum During {
 fn step(minutes: i64) {
     let WallClock { now, boot } = CLOCK.get();
     let step = minutes * MINUTE.cast_signed();
-    CLOCK.set(WallClock {
-        now: now.saturating_add_signed(step),
-        boot: boot + step,
-    });
+    CLOCK.set(WallClock { now: now.saturating_add_signed(step), boot: boot + step });
 }
 
 /// A job with a grace of two minutes and a `max_duration` of an hour, and its monitor.
@@ -39,10 +36,7 @@ struct Trial {
 impl Trial {
     /// Starts at midnight, with a cron expression or else every minute.
     fn new(cron: Option<&str>) -> Self {
-        CLOCK.set(WallClock {
-            now: START,
-            boot: START.cast_signed(),
-        });
+        CLOCK.set(WallClock { now: START, boot: START.cast_signed() });
         let mut job = Arc::unwrap_or_clone(job(None, 60));
         if let Some(cron) = cron {
             job.schedule.rhythm = Rhythm::Cron(Recurrence::parse(cron, TimeZone::UTC).unwrap());
@@ -50,11 +44,7 @@ impl Trial {
         (job.schedule.grace, job.schedule.max_duration) =
             (Duration::from_mins(2), Duration::from_hours(1));
         let jobs = [job.into()];
-        Self {
-            board: start(&jobs, SavedJobs::default()),
-            jobs,
-            runs: 0,
-        }
+        Self { board: start(&jobs, SavedJobs::default()), jobs, runs: 0 }
     }
 
     /// Lets time pass while the monitor listens.
@@ -85,19 +75,10 @@ impl Trial {
         match during {
             During::Run => drop(self.board.readings(now())),
             During::Restart => {
-                self.board = start(
-                    &self.jobs,
-                    SavedJobs {
-                        is_same_boot: true,
-                        ..saved
-                    },
-                );
+                self.board = start(&self.jobs, SavedJobs { is_same_boot: true, ..saved });
             }
             During::Reboot => {
-                CLOCK.set(WallClock {
-                    now: now(),
-                    boot: now().cast_signed(),
-                });
+                CLOCK.set(WallClock { now: now(), boot: now().cast_signed() });
                 self.board = start(&self.jobs, saved);
             }
         }
@@ -126,11 +107,7 @@ fn frequent_job_stays_ok_and_is_missed_when_it_stops() {
         stopped.run_each_minute(25);
         stopped.step(minutes, during);
         let states = [MINUTE, 3 * MINUTE].map(|time| stopped.listen(time));
-        assert_eq!(
-            states,
-            [JobState::Ok, JobState::Missed],
-            "{minutes} {during:?} {cron:?}"
-        );
+        assert_eq!(states, [JobState::Ok, JobState::Missed], "{minutes} {during:?} {cron:?}");
     }
 }
 
@@ -142,11 +119,7 @@ fn hung_job_overruns_after_its_real_duration() {
         job.listen(30 * MINUTE);
         job.step(minutes, during);
         let states = [29 * MINUTE, MINUTE].map(|time| job.listen(time));
-        assert_eq!(
-            states,
-            [JobState::Running, JobState::Overrun],
-            "{minutes} {during:?}"
-        );
+        assert_eq!(states, [JobState::Running, JobState::Overrun], "{minutes} {during:?}");
     }
 }
 
@@ -198,10 +171,7 @@ fn runs_outlast_a_boot_with_an_unset_clock() {
     job.step(-minutes, During::Reboot);
     job.listen(MINUTE);
     job.step(minutes, During::Run);
-    assert_eq!(
-        job.board.readings(now())[0].record.last_success,
-        Some(START + 24 * MINUTE)
-    );
+    assert_eq!(job.board.readings(now())[0].record.last_success, Some(START + 24 * MINUTE));
     assert_eq!(job.report(Some(Outcome::Failed)), BeatFate::Ok);
     assert_eq!(job.listen(0), JobState::Failed);
 }
@@ -213,10 +183,7 @@ fn sender_whose_clock_was_set_back_learns_a_time_that_counts() {
     let end = message(99, now() - 2 * HOUR, Some(Outcome::Failed));
     let (fate, refusal) = send(&job.board, &end);
     assert_eq!((fate, state(&job.board)), (BeatFate::Stale, JobState::Ok));
-    let again = Message {
-        time: refusal.unwrap().time,
-        ..end
-    };
+    let again = Message { time: refusal.unwrap().time, ..end };
     assert_eq!(
         [&again, &again, &end].map(|end| send(&job.board, end).0),
         [BeatFate::Ok, BeatFate::Duplicate, BeatFate::Stale]

@@ -36,10 +36,7 @@ pub struct RunningRestarts {
     tasks: JoinSet<Option<RestartPhase>>,
     running: HashMap<Id, Restart>,
     /// Gets each restart whose command begins.
-    begun: (
-        mpsc::UnboundedSender<Restart>,
-        mpsc::UnboundedReceiver<Restart>,
-    ),
+    begun: (mpsc::UnboundedSender<Restart>, mpsc::UnboundedReceiver<Restart>),
 }
 
 /// A restart has begun or ended.
@@ -89,11 +86,7 @@ impl Restart {
 
 impl Default for RunningRestarts {
     fn default() -> Self {
-        Self {
-            tasks: JoinSet::new(),
-            running: HashMap::new(),
-            begun: mpsc::unbounded_channel(),
-        }
+        Self { tasks: JoinSet::new(), running: HashMap::new(), begun: mpsc::unbounded_channel() }
     }
 }
 
@@ -119,9 +112,7 @@ impl RunningRestarts {
             has_begun: false,
         };
         let begun = self.begun.0.clone();
-        let task = self
-            .tasks
-            .spawn(run(restart.clone(), config, awaits_start, counters, begun));
+        let task = self.tasks.spawn(run(restart.clone(), config, awaits_start, counters, begun));
         self.running.insert(task.id(), restart);
     }
 
@@ -164,11 +155,7 @@ async fn run(
     begun: mpsc::UnboundedSender<Restart>,
 ) -> Option<RestartPhase> {
     let name = restart.service.clone();
-    let RestartConfig {
-        command,
-        unit,
-        limits,
-    } = config;
+    let RestartConfig { command, unit, limits } = config;
     let limit = limits.wait.max(TIME_LIMIT);
     // A start that systemd has begun, as after a boot, takes the place of this restart,
     // unless it fails.
@@ -202,10 +189,7 @@ async fn run(
                 Some(unit) => restart_problem(unit).await,
                 None => None,
             };
-            Some(format!(
-                "{exit}; {}",
-                problem.as_deref().unwrap_or(SYSTEMD_ADVICE)
-            ))
+            Some(format!("{exit}; {}", problem.as_deref().unwrap_or(SYSTEMD_ADVICE)))
         }
         Ok(Err(Failure::Broken(fault))) => Some(fault.to_string()),
         Ok(Err(Failure::Unclear(why))) => Some(why.to_string()),

@@ -26,10 +26,7 @@ fn wanted(program: &str) -> ServiceConfig {
 }
 
 fn at_once() -> ServiceConfig {
-    ServiceConfig {
-        reports_at_once: true,
-        ..wanted("true")
-    }
+    ServiceConfig { reports_at_once: true, ..wanted("true") }
 }
 
 fn restarted() -> ServiceConfig {
@@ -43,10 +40,7 @@ fn restarted() -> ServiceConfig {
             min_available_memory: 0,
         },
     };
-    ServiceConfig {
-        on_failure: Some(restart),
-        ..wanted("true")
-    }
+    ServiceConfig { on_failure: Some(restart), ..wanted("true") }
 }
 
 /// A service in virtual time, in seconds since the agent's start.
@@ -81,8 +75,7 @@ impl Timeline {
     /// Records a result, and returns whether a beat is due at once.
     fn check(&mut self, second: u64, outcome: Result<(), Failure>) -> bool {
         let (now, line) = (self.at(second), String::new());
-        self.service
-            .record_check(&CheckResult { outcome, line }, None, now, &Metrics::new())
+        self.service.record_check(&CheckResult { outcome, line }, None, now, &Metrics::new())
     }
 
     /// Returns its next beats, five at most.
@@ -141,22 +134,14 @@ fn each_beat_that_reports_a_failure_has_a_note_that_is_not_older() {
 
 #[test]
 fn each_report_has_the_whole_output_even_if_it_waits_for_guard() {
-    let wanted = ServiceConfig {
-        sends_output: true,
-        ..at_once()
-    };
+    let wanted = ServiceConfig { sends_output: true, ..at_once() };
     let mut timeline = Timeline::new(&wanted);
     timeline.check(0, Ok(()));
     let (failed, health) = (timeline.at(10), HostHealth { health: 0, boot: 7 });
     let service = &mut timeline.service;
     let (outcome, line) = (BROKEN, "x".repeat(120));
     service.note_guard(failed);
-    service.record_check(
-        &CheckResult { outcome, line },
-        None,
-        failed,
-        &Metrics::new(),
-    );
+    service.record_check(&CheckResult { outcome, line }, None, failed, &Metrics::new());
     assert_eq!(service.due_notes(failed, health).len(), 1);
     let now = service.report_due().unwrap();
     assert!(service.release_report(now));
@@ -184,19 +169,15 @@ fn check_that_cannot_look_only_stops_the_beats() {
 
 #[test]
 fn stopped_agent_announces_a_service_that_it_could_check_until_just_now() {
-    for (outcome, second, announces) in [
-        (unclear(), 5, true),
-        (unclear(), 8, false),
-        (BROKEN, 5, false),
-    ] {
+    for (outcome, second, announces) in
+        [(unclear(), 5, true), (unclear(), 8, false), (BROKEN, 5, false)]
+    {
         let mut timeline = Timeline::new(&wanted("true"));
         timeline.check(0, Ok(()));
         timeline.check(5, outcome);
         assert!(!timeline.is_alive(5));
         let (now, health) = (timeline.at(second), HostHealth { health: 0, boot: 7 });
-        let beat = timeline
-            .service
-            .restart_beat(Duration::from_mins(5), now, health);
+        let beat = timeline.service.restart_beat(Duration::from_mins(5), now, health);
         assert_eq!(beat.is_some(), announces);
     }
 }
@@ -253,15 +234,10 @@ fn check_that_cannot_look_is_not_logged_as_overdue() {
 
 #[test]
 fn reload_ends_the_notes_of_another_check_or_output_setting() {
-    let with_output = |program| ServiceConfig {
-        sends_output: true,
-        ..wanted(program)
-    };
-    for (reloaded, is_sent) in [
-        (with_output("true"), true),
-        (with_output("false"), false),
-        (wanted("true"), false),
-    ] {
+    let with_output = |program| ServiceConfig { sends_output: true, ..wanted(program) };
+    for (reloaded, is_sent) in
+        [(with_output("true"), true), (with_output("false"), false), (wanted("true"), false)]
+    {
         let mut timeline = Timeline::new(&with_output("true"));
         timeline.check(0, BROKEN);
         timeline.configure(&reloaded);

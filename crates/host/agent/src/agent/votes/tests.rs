@@ -88,10 +88,7 @@ fn at(second: u64) -> BootTime {
 }
 
 fn vote(sent: u64, timeout: Option<u64>) -> SessionVote {
-    SessionVote {
-        sent: at(sent),
-        timeout: timeout.map(Duration::from_secs),
-    }
+    SessionVote { sent: at(sent), timeout: timeout.map(Duration::from_secs) }
 }
 
 /// Returns each cluster of one to five monitors, with each fate of each monitor.

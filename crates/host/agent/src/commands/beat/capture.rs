@@ -23,10 +23,7 @@ use crate::beats::job::{OUTPUT_LENGTH, keep_tail};
 const LINGER: Duration = Duration::from_secs(1);
 
 /// The longest wait for output before the deadline is checked again.
-const POLL_TIMEOUT: Timespec = Timespec {
-    tv_sec: 0,
-    tv_nsec: 250_000_000,
-};
+const POLL_TIMEOUT: Timespec = Timespec { tv_sec: 0, tv_nsec: 250_000_000 };
 
 /// The largest pipe that an unprivileged process can have, so that one read empties it.
 const PIPE_SIZE: usize = 1 << 20;
@@ -66,11 +63,7 @@ impl Tail {
     /// Returns the kilobyte to report. If not all fits, each stream can claim half of it, and
     /// stderr comes last, because chat messages show only the end.
     pub fn into_bytes(self) -> Vec<u8> {
-        let Self {
-            mut stdout,
-            stderr,
-            both,
-        } = self;
+        let Self { mut stdout, stderr, both } = self;
         if stdout.len() + stderr.len() <= OUTPUT_LENGTH {
             return both;
         }
@@ -78,10 +71,7 @@ impl Tail {
             stdout.push(b'\n');
         }
         let capacity = OUTPUT_LENGTH - stdout.len().min(OUTPUT_LENGTH / 2);
-        keep_tail(
-            &mut stdout,
-            &stderr[stderr.len().saturating_sub(capacity)..],
-        );
+        keep_tail(&mut stdout, &stderr[stderr.len().saturating_sub(capacity)..]);
         stdout
     }
 }
@@ -117,10 +107,8 @@ fn copy(mut pipes: Vec<(Stream, PipeReader)>, deadline: &OnceLock<Instant>) -> C
     let mut is_last = false;
     while !pipes.is_empty() && !is_last {
         is_last = deadline.get().is_some_and(|&end| Instant::now() >= end);
-        let mut polled: Vec<_> = pipes
-            .iter()
-            .map(|(_, pipe)| PollFd::new(pipe, PollFlags::IN))
-            .collect();
+        let mut polled: Vec<_> =
+            pipes.iter().map(|(_, pipe)| PollFd::new(pipe, PollFlags::IN)).collect();
         match poll(&mut polled, Some(&POLL_TIMEOUT)) {
             Ok(_) => {}
             Err(Errno::INTR) => is_last = false,
@@ -193,8 +181,5 @@ fn neither_stream_pushes_out_the_other() {
     assert_eq!(report("", &long), part(1_024));
     assert_eq!(report("full", &long), format!("{}\nfull", part(1_019)));
     assert_eq!(report(&long, "bye\n"), format!("bye\n{}", part(1_020)));
-    assert_eq!(
-        report(&long, &long),
-        format!("{}\n{}", part(511), part(512))
-    );
+    assert_eq!(report(&long, &long), format!("{}\n{}", part(511), part(512)));
 }

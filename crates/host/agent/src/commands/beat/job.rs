@@ -50,12 +50,7 @@ pub(super) async fn report(
         boot: status::boot(),
         ..RunReport::default()
     };
-    let mut monitors: Vec<_> = args
-        .to
-        .iter()
-        .cloned()
-        .map(MonitorEndpoint::follow)
-        .collect();
+    let mut monitors: Vec<_> = args.to.iter().cloned().map(MonitorEndpoint::follow).collect();
     let mut send = async |report: RunReport, output: &[u8]| {
         let message = report.encode(names);
         join_all(
@@ -68,11 +63,7 @@ pub(super) async fn report(
     let (mut code, mut end) = (
         None,
         RunReport {
-            outcome: Some(if args.failed {
-                Outcome::Failed
-            } else {
-                Outcome::SUCCESS
-            }),
+            outcome: Some(if args.failed { Outcome::Failed } else { Outcome::SUCCESS }),
             ..start
         },
     );
@@ -124,9 +115,7 @@ pub(super) async fn report(
     for error in results.iter().filter_map(|result| result.as_ref().err()) {
         tracing::error!(%job, %host, "cannot report job {job} on {host} to a monitor: {error}");
     }
-    Ok(code
-        .unwrap_or(u8::from(results.iter().any(Result::is_err)))
-        .into())
+    Ok(code.unwrap_or(u8::from(results.iter().any(Result::is_err))).into())
 }
 
 /// Sends a report until a monitor answers, and then the run's output.
@@ -137,15 +126,8 @@ async fn deliver(
     key: Key,
     patience: Duration,
 ) -> Result<(), String> {
-    let (address, socket) = (
-        monitor.first_lookup().await?,
-        BeatSocket::open([key; 2]).await,
-    );
-    let link = Link {
-        monitor,
-        address,
-        socket,
-    };
+    let (address, socket) = (monitor.first_lookup().await?, BeatSocket::open([key; 2]).await);
+    let link = Link { monitor, address, socket };
     let name = &link.monitor.name;
     let mut error = format!("no ack from {name}: it is down, or has another key");
     let waits = repeat_n(patience / QUICK_ATTEMPTS, QUICK_ATTEMPTS as usize)

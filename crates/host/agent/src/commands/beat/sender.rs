@@ -107,10 +107,7 @@ impl Sender {
             sequence,
             socket,
             monitors: monitors.collect(),
-            host_health: HostHealth {
-                health: health.read(),
-                boot: status::boot(),
-            },
+            host_health: HostHealth { health: health.read(), boot: status::boot() },
             health_read: None,
             expected: None,
             report: None,
@@ -187,15 +184,8 @@ impl Sender {
         let lacks = |to: &&MonitorBeats| {
             to.refused.is_none() && (1..=RECENT_ACK).contains(&beat.seq.saturating_sub(to.acked))
         };
-        let addresses = self
-            .monitors
-            .iter()
-            .filter(lacks)
-            .filter_map(|to| to.endpoint.address());
-        addresses
-            .filter(|&address| self.socket.send(beat, address).is_ok())
-            .count()
-            > 0
+        let addresses = self.monitors.iter().filter(lacks).filter_map(|to| to.endpoint.address());
+        addresses.filter(|&address| self.socket.send(beat, address).is_ok()).count() > 0
     }
 
     /// Makes all further beats carry this report and ask for acks. Earlier beats and their acks no longer count.
@@ -208,10 +198,7 @@ impl Sender {
 
     /// Sends the next beat to these monitors, and returns it.
     pub fn beat(&mut self, to_which: impl Fn(&MonitorBeats) -> bool) -> Message {
-        if self
-            .health_read
-            .is_none_or(|health_read| health_read.elapsed() >= HEALTH_INTERVAL)
-        {
+        if self.health_read.is_none_or(|health_read| health_read.elapsed() >= HEALTH_INTERVAL) {
             // The first lookup has just ended.
             if self.health_read.is_some() {
                 self.host_health.health = self.health.read();

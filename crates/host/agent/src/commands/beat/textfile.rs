@@ -60,9 +60,7 @@ impl Textfile {
         let monitors = monitors.into_iter().map(labels);
         Self {
             path: path.to_owned(),
-            monitors: monitors
-                .map(|labels| (labels, BeatCounts::default()))
-                .collect(),
+            monitors: monitors.map(|labels| (labels, BeatCounts::default())).collect(),
             failing: false,
         }
     }
@@ -110,9 +108,7 @@ impl Textfile {
 /// The lock is on the folder, because the file itself is replaced on each write. On a file system without locks, writing goes ahead
 /// unlocked.
 fn lock(path: &Path) -> io::Result<Option<File>> {
-    let folder = path
-        .parent()
-        .filter(|folder| !folder.as_os_str().is_empty());
+    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
     let folder = File::open(folder.unwrap_or(Path::new(".")))?;
     let begun = Instant::now();
     loop {
@@ -169,12 +165,8 @@ fn show(series: &BTreeMap<String, BeatCounts>) -> String {
             }
         }
     };
-    metric(SENT, "counter", "Beats sent.", &|counts| {
-        Some(counts.sent.to_string())
-    });
-    metric(ACKED, "counter", "Beats that were acked.", &|counts| {
-        Some(counts.acked.to_string())
-    });
+    metric(SENT, "counter", "Beats sent.", &|counts| Some(counts.sent.to_string()));
+    metric(ACKED, "counter", "Beats that were acked.", &|counts| Some(counts.acked.to_string()));
     metric(LAST_ACK, "gauge", "When the last ack came.", &|counts| {
         Some(format!("{:.3}", counts.last_ack? as f64 / 1e9))
     });
@@ -182,10 +174,7 @@ fn show(series: &BTreeMap<String, BeatCounts>) -> String {
 }
 
 fn escape(value: &str) -> String {
-    value
-        .replace('\\', r"\\")
-        .replace('"', "\\\"")
-        .replace('\n', r"\n")
+    value.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n")
 }
 
 #[cfg(test)]
@@ -198,17 +187,10 @@ mod tests {
     fn next_run_continues_the_counters() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("backup.prom");
-        let first = BeatCounts {
-            sent: 2,
-            acked: 1,
-            last_ack: Some(1_700_000_000_500_000_000),
-        };
+        let first = BeatCounts { sent: 2, acked: 1, last_ack: Some(1_700_000_000_500_000_000) };
         let monitors = ["mon-1", "mon \"2\""];
         Textfile::new(&path, "backup", monitors).write(&[first, BeatCounts::default()]);
-        let second = BeatCounts {
-            sent: 3,
-            ..BeatCounts::default()
-        };
+        let second = BeatCounts { sent: 3, ..BeatCounts::default() };
         Textfile::new(&path, "backup", monitors).write(&[second, second]);
         let text = fs::read_to_string(&path).unwrap();
         for line in [
@@ -219,11 +201,7 @@ mod tests {
         ] {
             assert!(text.lines().any(|l| l == line), "{line} not in\n{text}");
         }
-        assert_eq!(
-            text.matches(LAST_ACK).count(),
-            3,
-            "none where no ack came:\n{text}"
-        );
+        assert_eq!(text.matches(LAST_ACK).count(), 3, "none where no ack came:\n{text}");
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
     }
 
@@ -240,10 +218,7 @@ mod tests {
                     let service = ["backup", "mail"][run as usize % 2];
                     let mut textfile = Textfile::new(path, service, ["mon-1"]);
                     for sent in 1..=BEATS {
-                        let counts = BeatCounts {
-                            sent,
-                            ..BeatCounts::default()
-                        };
+                        let counts = BeatCounts { sent, ..BeatCounts::default() };
                         textfile.write(&[counts]);
                     }
                     assert!(!textfile.failing);
@@ -268,11 +243,7 @@ mod tests {
     fn metrics_of_another_program_are_not_overwritten() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("raid.prom");
-        for text in [
-            "raid_ok{disk=\"a\"} 1\n",
-            "raid_ok 1\n",
-            "heartprobe_beat_sent_total{ 0\n",
-        ] {
+        for text in ["raid_ok{disk=\"a\"} 1\n", "raid_ok 1\n", "heartprobe_beat_sent_total{ 0\n"] {
             fs::write(&path, text).unwrap();
             Textfile::new(&path, "a", ["b"]).write(&[BeatCounts::default()]);
             assert_eq!(fs::read_to_string(&path).unwrap(), text);

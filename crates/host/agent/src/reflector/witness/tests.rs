@@ -30,11 +30,7 @@ impl Trial {
         packet: &Packet,
         source: &str,
     ) -> Result<Option<WitnessMessage>, Reflection> {
-        let reflector = Reflector {
-            keys: KEYS,
-            boot: 9,
-            ..Reflector::default()
-        };
+        let reflector = Reflector { keys: KEYS, boot: 9, ..Reflector::default() };
         let datagram = ReceivedDatagram {
             length: 0,
             bytes: &[],
@@ -98,11 +94,7 @@ fn report_says_whether_the_target_answered() {
         let report = trial.hear(&pong, TARGET).unwrap();
         assert!(report.as_ref().unwrap().packet.signed_by(key));
         assert_eq!(result(report), Some((number, WitnessResult::Reached)));
-        assert_eq!(
-            trial.hear(&pong, TARGET),
-            Err(Reflection::Malformed),
-            "again"
-        );
+        assert_eq!(trial.hear(&pong, TARGET), Err(Reflection::Malformed), "again");
     }
     let ping = trial.ping(3, &KEYS[0]);
     assert!(trial.witness.next_end().unwrap().0 <= trial.now + SECOND);
@@ -151,16 +143,10 @@ fn only_unicast_addresses_are_pinged() {
     ] {
         let request = trial.request(1, address).message(1).encode(&KEYS[0]);
         let report = trial.hear(&request, MONITOR).unwrap();
-        assert_eq!(
-            result(report),
-            Some((1, WitnessResult::Refused)),
-            "{address}"
-        );
+        assert_eq!(result(report), Some((1, WitnessResult::Refused)), "{address}");
     }
     let request = trial.request(1, "127.0.0.1:4862").message(1);
-    let own = trial
-        .hear(&request.encode(&KEYS[0]), "127.0.0.1:40000")
-        .unwrap();
+    let own = trial.hear(&request.encode(&KEYS[0]), "127.0.0.1:40000").unwrap();
     assert_eq!(own.unwrap().result, None, "all on one host");
 }
 
@@ -172,12 +158,8 @@ fn requests_are_limited_per_monitor_and_in_total() {
             .map(|number| trial.request(number, TARGET).message(monitor.into()));
         let packets: Vec<_> = packets.collect();
         let source = format!("192.0.2.{monitor}:40000");
-        let answers = packets
-            .iter()
-            .map(|packet| trial.hear(&packet.encode(&KEYS[0]), &source));
-        answers
-            .filter(|answer| answer.as_ref().unwrap().as_ref().unwrap().result.is_none())
-            .count()
+        let answers = packets.iter().map(|packet| trial.hear(&packet.encode(&KEYS[0]), &source));
+        answers.filter(|answer| answer.as_ref().unwrap().as_ref().unwrap().result.is_none()).count()
     };
     for monitor in 1..=4 {
         assert_eq!(served(&mut trial, monitor), MAX_OF_ONE);

@@ -52,11 +52,7 @@ pub struct Page {
 
 impl Page {
     fn reaches(&self, host: &Host) -> bool {
-        let rank = |kind| {
-            ["service", "zombie", "down"]
-                .iter()
-                .position(|&name| Some(name) == kind)
-        };
+        let rank = |kind| ["service", "zombie", "down"].iter().position(|&name| Some(name) == kind);
         rank(Some(self.kind)) >= rank(host.outage)
             && self.owner == host.owner
             && (self.is_critical || !host.is_critical)
@@ -118,9 +114,7 @@ type Firing = BTreeMap<String, Page>;
 impl Checker {
     /// A monitor that has just started gathers its verdicts again.
     pub fn note_restart(&mut self) {
-        self.debts
-            .iter_mut()
-            .for_each(|debt| (debt.owed, debt.overdue) = (0, 0));
+        self.debts.iter_mut().for_each(|debt| (debt.owed, debt.overdue) = (0, 0));
     }
 
     /// Checks one second.
@@ -129,10 +123,7 @@ impl Checker {
         // Tickets for routine work announce nobody.
         let is_ticket =
             |page: &Page| page.cause.contains("never answered") || page.hosts.is_empty();
-        for (id, _) in firing
-            .iter()
-            .filter(|(_, page)| now <= page.time + 80 && !is_ticket(page))
-        {
+        for (id, _) in firing.iter().filter(|(_, page)| now <= page.time + 80 && !is_ticket(page)) {
             self.announce(now, hosts, id, firing)?;
         }
         for (number, (host, debt)) in hosts.iter().zip(&mut self.debts).enumerate() {
@@ -156,16 +147,11 @@ impl Checker {
                             .any(|alert| is_ticket(alert) && alert.owner == host.owner)
                 }
             };
-            debt.overdue = if is_due && !is_announced {
-                debt.overdue + u64::from(is_owed)
-            } else {
-                0
-            };
+            debt.overdue =
+                if is_due && !is_announced { debt.overdue + u64::from(is_owed) } else { 0 };
             if debt.overdue > AT_ONCE {
                 let rule = 1 + u8::from(is_in_backoff);
-                return Err(format!(
-                    "rule {rule}: host {number} is overdue: {host:?} {debt:?}"
-                ));
+                return Err(format!("rule {rule}: host {number} is overdue: {host:?} {debt:?}"));
             }
         }
         if now.is_multiple_of(STRIDE) {
@@ -182,10 +168,7 @@ impl Checker {
             debt.removed.take_if(|(at, has_paged)| {
                 now + AT_ONCE >= *at + if *has_paged { 86_400 } else { 1_800 }
             });
-            match (
-                std::mem::replace(&mut debt.was_listed, host.is_listed),
-                host.is_listed,
-            ) {
+            match (std::mem::replace(&mut debt.was_listed, host.is_listed), host.is_listed) {
                 (false, true)
                     if debt.removed.take().is_none()
                         && debt.last_listed.is_none_or(|at| now > at + 60) =>
@@ -228,17 +211,11 @@ impl Checker {
                     .iter_mut()
                     .zip(hosts)
                     .filter(|(_, neighbour)| neighbour.domains[0] == host.domains[0]);
-                let mut removed: Vec<_> = debts
-                    .map(|(of_neighbour, _)| &mut of_neighbour.removed)
-                    .collect();
-                let first = removed
-                    .iter()
-                    .filter_map(|slot| slot.filter(|removal| !removal.1))
-                    .min();
-                removed
-                    .iter_mut()
-                    .filter(|slot| ***slot == first)
-                    .for_each(|slot| **slot = None);
+                let mut removed: Vec<_> =
+                    debts.map(|(of_neighbour, _)| &mut of_neighbour.removed).collect();
+                let first =
+                    removed.iter().filter_map(|slot| slot.filter(|removal| !removal.1)).min();
+                removed.iter_mut().filter(|slot| ***slot == first).for_each(|slot| **slot = None);
             }
         }
     }
@@ -286,10 +263,8 @@ impl Checker {
             }
         }
         for group in groups {
-            let (group, level) = (
-                self.domains.entry(group).or_default(),
-                usize::from(page.is_critical),
-            );
+            let (group, level) =
+                (self.domains.entry(group).or_default(), usize::from(page.is_critical));
             group.pages[level].push(now);
             group.pages[level].retain(|&at| now <= at + 1_800 + AT_ONCE);
             group.is_in_backoff[level] |= group.pages[level].len() >= 3;
@@ -309,15 +284,10 @@ impl Checker {
                 .for_each(|&domain| members.entry(domain).or_default().push((host, debt)));
         }
         let count = |domain: usize, is: &dyn Fn(&Host, &Debt) -> bool| {
-            members[&domain]
-                .iter()
-                .filter(|(host, debt)| is(host, debt))
-                .count()
+            members[&domain].iter().filter(|(host, debt)| is(host, debt)).count()
         };
         let has_paged_since = |domain, since| {
-            count(domain, &|_, debt| {
-                debt.alerts.keys().any(|id| firing[id].time + 80 >= since)
-            }) > 0
+            count(domain, &|_, debt| debt.alerts.keys().any(|id| firing[id].time + 80 >= since)) > 0
         };
         let is_half_down = |zone| {
             has_paged_since(zone, now.saturating_sub(1_800))
@@ -326,23 +296,17 @@ impl Checker {
                 }) >= count(zone, &|host, _| host.is_listed)
         };
         for (&number, in_domain) in &members {
-            let (domain, first) = (
-                self.domains.entry(number).or_default(),
-                &in_domain[0].0.domains,
-            );
+            let (domain, first) =
+                (self.domains.entry(number).or_default(), &in_domain[0].0.domains);
             let removed = count(number, &|_, debt| matches!(debt.removed, Some((_, false))));
             // Hosts that have never answered count when the time to boot of one of them ends.
             let booted = count(number, &|_, debt| {
                 debt.owed > 5
                     && !debt.has_answered
-                    && debt
-                        .boot
-                        .is_some_and(|end| now <= end + AT_ONCE + 2 * STRIDE)
+                    && debt.boot.is_some_and(|end| now <= end + AT_ONCE + 2 * STRIDE)
             });
             let owed = removed
-                + count(number, &|_, debt| {
-                    debt.owed > 5 && (debt.has_answered || booted > 0)
-                });
+                + count(number, &|_, debt| debt.owed > 5 && (debt.has_answered || booted > 0));
             let is_of_deaths =
                 count(number, &|host, debt| host.lacks_service() && debt.owed > 5) == 0;
             let size = owed
@@ -355,20 +319,13 @@ impl Checker {
             let is_emergency = owed >= if number == first[0] { 2 } else { 3 }
                 && (2 * owed >= size || owed >= 100 && 10 * owed >= size);
             let is_spreading = || {
-                let racks: BTreeSet<_> = members[&first[1]]
-                    .iter()
-                    .map(|member| member.0.domains[2])
-                    .collect();
-                in_domain
-                    .iter()
-                    .all(|member| member.0.domains[2] == first[2])
+                let racks: BTreeSet<_> =
+                    members[&first[1]].iter().map(|member| member.0.domains[2]).collect();
+                in_domain.iter().all(|member| member.0.domains[2] == first[2])
                     && racks.into_iter().filter(|&rack| is_half_down(rack)).count() >= 3
             };
-            domain.emergency = if is_emergency && !is_spreading() {
-                domain.emergency + STRIDE
-            } else {
-                0
-            };
+            domain.emergency =
+                if is_emergency && !is_spreading() { domain.emergency + STRIDE } else { 0 };
             if domain.emergency > AT_ONCE {
                 return Err(format!(
                     "rule 3: {owed} of {size} hosts of domain {number} are unannounced: {in_domain:?}"

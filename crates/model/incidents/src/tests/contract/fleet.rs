@@ -12,14 +12,7 @@ use super::checker::Host;
 use crate::{Domains, FleetView, HostCondition, IncidentKind, Measurement, Symptom};
 
 /// Values of `incident_after` and `incident_backoff`.
-const WAITS: [[u64; 2]; 6] = [
-    [0, 0],
-    [0, 300],
-    [60, 60],
-    [120, 300],
-    [300, 300],
-    [900, 900],
-];
+const WAITS: [[u64; 2]; 6] = [[0, 0], [0, 300], [60, 60], [120, 300], [300, 300], [900, 900]];
 
 #[derive(Clone, Debug, Default)]
 struct Machine {
@@ -56,18 +49,13 @@ pub struct RandomFleet {
 impl RandomFleet {
     pub fn new(random: &mut SmallRng, has_owners: bool) -> Self {
         let count = 500_f64.powf(random.random_range(0.0..1.1)).min(500.0) as usize;
-        let waits: Vec<_> = (0..random.random_range(1..6))
-            .map(|_| *WAITS.choose(random).unwrap())
-            .collect();
+        let waits: Vec<_> =
+            (0..random.random_range(1..6)).map(|_| *WAITS.choose(random).unwrap()).collect();
         let lab = *[0.0, 0.0, 0.3].choose(random).unwrap();
         let host = |name: usize| {
             // Some groups are much smaller than others.
             let group = (random.random::<f64>().powi(3) * waits.len() as f64) as usize;
-            let wait = if random.random_bool(0.03) {
-                [0, 0]
-            } else {
-                waits[group]
-            };
+            let wait = if random.random_bool(0.03) { [0, 0] } else { waits[group] };
             let host = Host {
                 is_listed: random.random_bool(0.9),
                 incident_after: wait[0],
@@ -77,15 +65,7 @@ impl RandomFleet {
                 ..Host::default()
             };
             let fault = random.random_bool(0.03).then_some((IncidentKind::Down, 0));
-            (
-                host,
-                Machine {
-                    name,
-                    group,
-                    fault,
-                    ..Machine::default()
-                },
-            )
+            (host, Machine { name, group, fault, ..Machine::default() })
         };
         let (hosts, machines) = (0..count).map(host).unzip();
         Self {
@@ -109,9 +89,7 @@ impl RandomFleet {
     pub fn disturb(&mut self, random: &mut SmallRng) {
         let first = random.random_range(0..self.hosts.len());
         let level = *[0, 1, 2, 2, 2, 3, 4].choose(random).unwrap();
-        let share = *[0.0, 0.0, 0.0, 0.1, 0.3, 0.55, 1.0, 1.0]
-            .choose(random)
-            .unwrap();
+        let share = *[0.0, 0.0, 0.0, 0.1, 0.3, 0.55, 1.0, 1.0].choose(random).unwrap();
         let event = random.random_range(0..20);
         let share = if (7..12).contains(&event) { 0.9 } else { share };
         let mut chosen: Vec<_> = (0..self.hosts.len()).collect();
@@ -122,21 +100,15 @@ impl RandomFleet {
         let (now, group) = (self.now, random.random_range(0..7));
         let spread = *[1, 1, 1, 20, 200].choose(random).unwrap();
         let kind = IncidentKind::ALL[*[0, 0, 0, 0, 1, 2].choose(random).unwrap()];
-        let crash_loop = [
-            now + 1_500,
-            random.random_range(5..400),
-            random.random_range(14..130),
-        ];
+        let crash_loop = [now + 1_500, random.random_range(5..400), random.random_range(14..130)];
         println!("{now}: event {event} {kind:?} {chosen:?}");
         for index in chosen {
             let (host, machine) = (&mut self.hosts[index], &mut self.machines[index]);
             let before = (host.is_listed, machine.name, machine.group);
             match event {
                 0..6 => {
-                    machine
-                        .fault
-                        .get_or_insert((kind, now + random.random_range(0..spread)))
-                        .0 = kind;
+                    machine.fault.get_or_insert((kind, now + random.random_range(0..spread))).0 =
+                        kind;
                 }
                 6 => machine.crash_loop = crash_loop,
                 7..10 => (machine.fault, machine.crash_loop) = (None, [0; 3]),
@@ -169,9 +141,7 @@ impl RandomFleet {
     pub fn reload(&mut self) {
         self.shift = (self.shift + 1) % 3;
         let (mut fleet, mut sets) = (Fleet::default(), LabelSets::default());
-        fleet.groups = (0..7)
-            .map(|group| Group::named(&format!("g{group}")))
-            .collect();
+        fleet.groups = (0..7).map(|group| Group::named(&format!("g{group}"))).collect();
         fleet.targets = vec![None; self.shift].into();
         let id = |machine: &Machine| TargetId {
             group: format!("g{}", machine.group).into(),
@@ -189,19 +159,13 @@ impl RandomFleet {
                 ("kernel", number % 4),
                 ("critical", host.is_critical.into()),
             ];
-            let mut labels = labels
-                .map(|(name, value)| (name, value.to_string()))
-                .to_vec();
+            let mut labels = labels.map(|(name, value)| (name, value.to_string())).to_vec();
             labels.extend(host.owner.clone().map(|owner| ("team", owner)));
             let (group, network) = (format!("group=g{}", machine.group), number / 256);
-            let behind = parent
-                .as_ref()
-                .map(|id| format!("parent={}/{}", id.group, id.target));
+            let behind = parent.as_ref().map(|id| format!("parent={}/{}", id.group, id.target));
             if host.is_listed || host.domains.is_empty() {
-                host.labels = labels
-                    .iter()
-                    .map(|(name, value)| format!("{name}={value}"))
-                    .collect();
+                host.labels =
+                    labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
                 host.labels.extend([
                     group.clone(),
                     format!("network=10.0.{network}.0/24"),
@@ -216,13 +180,9 @@ impl RandomFleet {
                     "fleet".into(),
                 ];
                 host.domains.clear();
-                for domain in domains
-                    .into_iter()
-                    .chain(behind.filter(|_| number != switch))
-                {
+                for domain in domains.into_iter().chain(behind.filter(|_| number != switch)) {
                     let next = self.domain_numbers.len();
-                    host.domains
-                        .push(*self.domain_numbers.entry(domain).or_insert(next));
+                    host.domains.push(*self.domain_numbers.entry(domain).or_insert(next));
                 }
             }
             self.keys.insert(id(machine).key(), number);
@@ -233,9 +193,7 @@ impl RandomFleet {
                 incident_backoff: Duration::from_secs(host.incident_backoff + self.extra_waits[1]),
                 ..Class::default()
             });
-            let labels = labels
-                .into_iter()
-                .map(|(name, value)| (name.into(), value.into()));
+            let labels = labels.into_iter().map(|(name, value)| (name.into(), value.into()));
             fleet.targets.push(host.is_listed.then(|| Target {
                 name: Name::Given(machine.name.to_string().into()),
                 address: Some((Ipv4Addr::from_bits(0x0a00_0000 + number as u32), 4862).into()),
@@ -245,11 +203,7 @@ impl RandomFleet {
             }));
         }
         fleet.labels = sets.into_sets();
-        let policy = SessionPolicy {
-            timeout: 0,
-            interval: 0,
-            critical_after: 2,
-        };
+        let policy = SessionPolicy { timeout: 0, interval: 0, critical_after: 2 };
         let app = |(host, _)| Some(Service::new(host, "app".into(), [1, 2], policy));
         fleet.services = fleet.iter().map(app).collect();
         self.domains = Arc::new(Domains::new(&fleet.into(), |_| None));
@@ -263,10 +217,8 @@ impl RandomFleet {
                 (self.now, number as u64 * 3 % 5, machine.crash_loop);
             if now < end {
                 let is_down = (now + 37 * number as u64) % (up + down) < down;
-                machine.fault = machine
-                    .fault
-                    .or(Some((IncidentKind::Down, now)))
-                    .filter(|_| is_down);
+                machine.fault =
+                    machine.fault.or(Some((IncidentKind::Down, now))).filter(|_| is_down);
             }
             let fault = machine.fault.filter(|fault| fault.1 <= now);
             let missed = fault.map(|(kind, since)| (kind, since.max(machine.pinged) + phase));
@@ -284,17 +236,12 @@ impl RandomFleet {
             };
             host.is_up = condition == HostCondition::Well;
             machine.has_answered |= host.is_up;
-            host.silent_since = host
-                .silent_since
-                .filter(|_| !host.is_up)
-                .or(fault.map(|fault| fault.1));
+            host.silent_since =
+                host.silent_since.filter(|_| !host.is_up).or(fault.map(|fault| fault.1));
             let has_verdict = matches!(condition, HostCondition::Symptom(_));
             host.outage = fault.filter(|_| has_verdict).map(|fault| fault.0.name());
-            self.conditions[number] = if host.is_in_maintenance {
-                HostCondition::Maintenance
-            } else {
-                condition
-            };
+            self.conditions[number] =
+                if host.is_in_maintenance { HostCondition::Maintenance } else { condition };
         }
     }
 }
@@ -324,9 +271,7 @@ impl FleetView for RandomFleet {
     }
 
     fn is_unannounced_elsewhere(&self, host: TargetIndex) -> bool {
-        self.unannounced
-            .iter()
-            .any(|key| self.keys[key] == host.get() - self.shift)
+        self.unannounced.iter().any(|key| self.keys[key] == host.get() - self.shift)
     }
 
     fn cause(&self, _: TargetIndex) -> Option<Cause> {

@@ -23,10 +23,7 @@ pub struct GivenVerdicts {
 
 impl GivenVerdicts {
     fn name(&self, host: TargetIndex, name: &str) -> Arc<str> {
-        let mut names = self
-            .fleet()
-            .services_of(host)
-            .map(|(_, service)| &service.name);
+        let mut names = self.fleet().services_of(host).map(|(_, service)| &service.name);
         names.find(|known| ***known == *name).unwrap().clone()
     }
 }
@@ -51,9 +48,7 @@ impl FleetView for GivenVerdicts {
 
     fn condition(&self, host: TargetIndex) -> HostCondition {
         let faults = self.faults.range((host.0, "")..(host.0 + 1, ""));
-        let dead: Vec<_> = faults
-            .filter(|(_, fault)| fault.0 == ServiceState::Dead)
-            .collect();
+        let dead: Vec<_> = faults.filter(|(_, fault)| fault.0 == ServiceState::Dead).collect();
         let last = dead.iter().map(|(_, fault)| fault.1).max();
         let (kind, service, since) = match (self.down.get(&host.0), &dead[..], last) {
             (Some(&since), ..) => (IncidentKind::Down, None, since),
@@ -63,11 +58,7 @@ impl FleetView for GivenVerdicts {
             (.., Some(since)) => (IncidentKind::Zombie, None, since),
             (.., None) => return HostCondition::Well,
         };
-        HostCondition::Symptom(Symptom {
-            kind,
-            service,
-            since,
-        })
+        HostCondition::Symptom(Symptom { kind, service, since })
     }
 
     fn service_faults(&self, host: TargetIndex) -> Vec<ServiceFault> {
@@ -110,11 +101,7 @@ impl TrackedHosts {
         let mut fleet = Arc::unwrap_or_clone(fleet(count, false));
         (fleet.groups, fleet.classes) = (Vec::new(), Vec::new());
         let mut targets: Vec<_> = fleet.targets.iter().cloned().collect();
-        let policy = SessionPolicy {
-            timeout: 0,
-            interval: 0,
-            critical_after: 2,
-        };
+        let policy = SessionPolicy { timeout: 0, interval: 0, critical_after: 2 };
         let mut shared = BTreeMap::new();
         for (host, target) in (0..).zip(targets.iter_mut().flatten()) {
             let (name, services) = layout(host);
@@ -176,10 +163,7 @@ impl TrackedHosts {
     ) {
         for host in hosts {
             match state {
-                Some(state) => self
-                    .verdicts
-                    .faults
-                    .insert((host, service), (state, self.time)),
+                Some(state) => self.verdicts.faults.insert((host, service), (state, self.time)),
                 None => self.verdicts.faults.remove(&(host, service)),
             };
             self.touch(host);
@@ -205,9 +189,8 @@ impl TrackedHosts {
     pub fn remove(&mut self, hosts: &[u32]) {
         let old = self.verdicts.fleet();
         let targets = (0..).zip(old.targets.iter().cloned());
-        let targets: Vec<_> = targets
-            .map(|(host, target)| target.filter(|_| !hosts.contains(&host)))
-            .collect();
+        let targets: Vec<_> =
+            targets.map(|(host, target)| target.filter(|_| !hosts.contains(&host))).collect();
         let services = old.services.iter().cloned();
         let fleet = Fleet {
             groups: old.groups.clone(),

@@ -47,10 +47,7 @@ impl HostState {
     /// Returns what its next incident would be about. Services that have paged are left out.
     pub fn topic(&self) -> Option<Topic> {
         let topic = Topic::of_condition(&self.condition)?;
-        let news = topic
-            .kind
-            .is_of_services()
-            .then(|| self.services.new_symptom());
+        let news = topic.kind.is_of_services().then(|| self.services.new_symptom());
         Some(news.flatten().unwrap_or(topic))
     }
 
@@ -91,18 +88,13 @@ impl HostState {
 
     /// Returns the time that counts towards its next page.
     pub fn clock(&self) -> Downtime {
-        if self.history.allowance.is_zero() {
-            self.downtime()
-        } else {
-            self.history.silence
-        }
+        if self.history.allowance.is_zero() { self.downtime() } else { self.history.silence }
     }
 
     /// Returns when the agent's time to restart its failed services ends. Until then they count
     /// for rules 3 and 5, but have no deadline.
     pub fn restart_end(&self) -> Option<Clock> {
-        self.has_symptom_of_services()
-            .then(|| self.services.restart_end())?
+        self.has_symptom_of_services().then(|| self.services.restart_end())?
     }
 
     /// Returns when it is due if it may be down for this long.
@@ -121,24 +113,12 @@ impl HostState {
 
     /// Returns when its allowances end.
     pub fn excused_until(&self) -> Clock {
-        let History {
-            boot,
-            silence,
-            allowance,
-            ..
-        } = self.history;
-        if self
-            .symptom
-            .as_ref()
-            .is_some_and(|symptom| symptom.kind.is_of_services())
-        {
+        let History { boot, silence, allowance, .. } = self.history;
+        if self.symptom.as_ref().is_some_and(|symptom| symptom.kind.is_of_services()) {
             return boot.max(self.settled);
         }
         let applies = !allowance.is_zero() && matches!(self.condition, HostCondition::Symptom(_));
-        silence
-            .reaches(allowance)
-            .filter(|_| applies)
-            .map_or(boot, |end| end.max(boot))
+        silence.reaches(allowance).filter(|_| applies).map_or(boot, |end| end.max(boot))
     }
 
     /// Returns whether it can be forgotten. The margin covers the time to detect a failure.
@@ -172,10 +152,7 @@ impl HostState {
             _ => None,
         };
         let dated = symptom.map(|symptom| {
-            let began = self
-                .services
-                .restart_began()
-                .filter(|_| symptom.kind.is_of_services());
+            let began = self.services.restart_began().filter(|_| symptom.kind.is_of_services());
             let age = began.map(|began| clock.saturating_sub(began).as_millis() as u64);
             Symptom {
                 since: age.map_or(symptom.since, |age| step.time.saturating_sub(age)),
@@ -268,10 +245,6 @@ impl HostState {
             }
             _ => time,
         };
-        Some(Symptom {
-            kind,
-            service,
-            since,
-        })
+        Some(Symptom { kind, service, since })
     }
 }

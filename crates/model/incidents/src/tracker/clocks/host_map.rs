@@ -14,11 +14,7 @@ impl<T> Block<T> {
     /// Returns the position of a host's value, or where it would be inserted.
     const fn find(&self, host: TargetIndex) -> Result<usize, usize> {
         let at = (self.present & (bit(host) - 1)).count_ones() as usize;
-        if self.present & bit(host) == 0 {
-            Err(at)
-        } else {
-            Ok(at)
-        }
+        if self.present & bit(host) == 0 { Err(at) } else { Ok(at) }
     }
 }
 
@@ -34,10 +30,7 @@ pub struct HostMap<T> {
 
 impl<T> Default for HostMap<T> {
     fn default() -> Self {
-        Self {
-            blocks: Vec::new(),
-            len: 0,
-        }
+        Self { blocks: Vec::new(), len: 0 }
     }
 }
 
@@ -58,10 +51,7 @@ impl<T> HostMap<T> {
 
     pub fn get_or_insert_with(&mut self, host: TargetIndex, new: impl FnOnce() -> T) -> &mut T {
         while self.blocks.len() <= host.get() / 64 {
-            self.blocks.push(Block {
-                present: 0,
-                values: Vec::new(),
-            });
+            self.blocks.push(Block { present: 0, values: Vec::new() });
         }
         let block = &mut self.blocks[host.get() / 64];
         let at = block.find(host).unwrap_or_else(|at| {
@@ -128,19 +118,15 @@ fn host_map_behaves_like_a_tree() {
                 assert_eq!(map.extract(|_, value| value % 2 == 1), odd);
             }
             1..30 => assert_eq!(map.remove(host), tree.remove(&host)),
-            30..60 => assert_eq!(
-                map.get_or_insert_with(host, || step),
-                tree.entry(host).or_insert(step)
-            ),
+            30..60 => {
+                assert_eq!(map.get_or_insert_with(host, || step), tree.entry(host).or_insert(step))
+            }
             _ => {
                 map.insert(host, step);
                 tree.insert(host, step);
             }
         }
         assert_eq!(map.len(), tree.len());
-        assert!(
-            map.iter()
-                .eq(tree.iter().map(|(&host, value)| (host, value)))
-        );
+        assert!(map.iter().eq(tree.iter().map(|(&host, value)| (host, value))));
     }
 }

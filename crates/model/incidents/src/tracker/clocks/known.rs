@@ -23,24 +23,16 @@ pub struct KnownHosts<'a> {
 
 impl<'a> KnownHosts<'a> {
     pub fn new(inventory: &'a Inventory, clocks: &'a Clocks) -> Self {
-        Self {
-            fleet: &inventory.fleet,
-            inventory,
-            clocks,
-        }
+        Self { fleet: &inventory.fleet, inventory, clocks }
     }
 
     pub fn history(&self, host: TargetIndex) -> History {
         let history = self.clocks.get(host).map(|state| state.history);
-        history
-            .or_else(|| self.inventory.unjudged(host))
-            .unwrap_or_default()
+        history.or_else(|| self.inventory.unjudged(host)).unwrap_or_default()
     }
 
     pub fn is_elastic(&self, host: TargetIndex) -> bool {
-        self.fleet
-            .target(host)
-            .is_some_and(|target| self.fleet.group_of(target).min_up.is_some())
+        self.fleet.target(host).is_some_and(|target| self.fleet.group_of(target).min_up.is_some())
     }
 
     pub fn address(&self, host: TargetIndex) -> Option<IpAddr> {
@@ -59,12 +51,7 @@ impl<'a> KnownHosts<'a> {
         kind: IncidentKind,
         service: Option<&str>,
     ) -> Audience {
-        let owner = self
-            .inventory
-            .settings
-            .owner_label
-            .as_ref()
-            .zip(self.fleet.target(host));
+        let owner = self.inventory.settings.owner_label.as_ref().zip(self.fleet.target(host));
         let owner = owner.and_then(|(name, target)| self.fleet.label_of(target, name));
         Audience {
             severity: (self.inventory.settings).severity(
@@ -102,10 +89,7 @@ impl<'a> KnownHosts<'a> {
 
     /// Returns the same for a host with this kind of symptom.
     pub fn reaches_with(&self, headline: &Headline, host: TargetIndex, kind: IncidentKind) -> bool {
-        let (notified, needed) = (
-            self.audience_of(headline),
-            self.audience_for(host, kind, None),
-        );
+        let (notified, needed) = (self.audience_of(headline), self.audience_for(host, kind, None));
         needed.owner == notified.owner
             && (needed.severity <= notified.severity || headline.pattern.ticket().is_some())
     }

@@ -69,11 +69,7 @@ impl FailureDomain {
     }
 
     pub const fn min_hosts(&self) -> u32 {
-        if self.is_group {
-            MIN_GROUP_HOSTS
-        } else {
-            MIN_SHARED_HOSTS
-        }
+        if self.is_group { MIN_GROUP_HOSTS } else { MIN_SHARED_HOSTS }
     }
 
     /// Rule 3 for deaths, if the hosts with these standings count as unannounced too.
@@ -185,9 +181,7 @@ impl Census {
     /// Returns the cohort of a target in this zone, which is added if it is new.
     fn cohort(&mut self, fleet: &Fleet, target: &Target, zone: &[(&str, &str)]) -> usize {
         let scope = |labels: &[(&str, &str)]| {
-            let labels = labels
-                .iter()
-                .map(|&(name, value)| (name.into(), value.into()));
+            let labels = labels.iter().map(|&(name, value)| (name.into(), value.into()));
             IncidentScope::Labels(labels.collect::<BTreeSet<_>>().into_iter().collect())
         };
         let (mut domains, mut wider) = (BTreeSet::new(), None);
@@ -255,9 +249,7 @@ impl Census {
 
     /// Returns the keys of the groups that list no host.
     pub fn empty_groups(&self, fleet: &Fleet) -> HashSet<u64> {
-        let empty = self
-            .groups(fleet)
-            .filter(|&(domain, _)| self[domain].listed() == 0);
+        let empty = self.groups(fleet).filter(|&(domain, _)| self[domain].listed() == 0);
         empty.map(|(_, group)| Group::key(&group.name)).collect()
     }
 
@@ -330,10 +322,7 @@ impl Census {
     pub fn tally(&self, domain: DomainIndex, service: Option<&str>) -> HostTally {
         let mut services = self.services.iter().flat_map(|all| all.in_domain(domain));
         let found = service.and_then(|name| services.find(|found| *found.service == *name));
-        found.map_or_else(
-            || self[domain].tally.without_services(),
-            |found| found.tally,
-        )
+        found.map_or_else(|| self[domain].tally.without_services(), |found| found.tally)
     }
 
     /// Returns the services for which rule 3 applies to a domain.
@@ -343,10 +332,7 @@ impl Census {
         others: &[Standing],
     ) -> impl Iterator<Item = &ServiceDomain> {
         let counted = &self[domain];
-        let services = self
-            .services
-            .iter()
-            .filter(|_| counted.tally.with_dead_services() > 0);
+        let services = self.services.iter().filter(|_| counted.tally.with_dead_services() > 0);
         let services = services.flat_map(move |services| services.in_domain(domain));
         services.filter(move |service| self.is_emergency_of(counted, service, others))
     }

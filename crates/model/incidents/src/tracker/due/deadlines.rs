@@ -56,10 +56,7 @@ impl Deadlines {
     fn backoff_end(&self, known: KnownHosts<'_>, host: TargetIndex) -> Option<Clock> {
         let (class, audience) = (class_of(known.fleet, host)?, known.audience(host));
         // Services start late on hosts that reboot, so the backoff of deaths also holds them back.
-        let of_deaths = Audience {
-            service: None,
-            ..audience.clone()
-        };
+        let of_deaths = Audience { service: None, ..audience.clone() };
         let backoffs = self.backoffs.get(group_of(known.fleet, host))?.iter();
         let backoffs =
             backoffs.filter(|backoff| [&audience, &of_deaths].contains(&&backoff.audience));
@@ -69,9 +66,7 @@ impl Deadlines {
 
     fn backoff(&mut self, (group, audience): (&str, &Audience)) -> &mut Backoff {
         let backoffs = self.backoffs.entry(group.to_owned()).or_default();
-        let at = backoffs
-            .iter()
-            .position(|backoff| backoff.audience == *audience);
+        let at = backoffs.iter().position(|backoff| backoff.audience == *audience);
         let at = at.unwrap_or_else(|| {
             backoffs.push(Backoff {
                 audience: audience.clone(),
@@ -113,10 +108,7 @@ impl Deadlines {
 /// Returns when a host is due if it has failed together with others.
 pub fn shared_deadline(known: KnownHosts<'_>, host: TargetIndex) -> Option<Clock> {
     let class = class_of(known.fleet, host)?;
-    known
-        .clocks
-        .get(host)?
-        .due_after(class.shared_incident_after.min(class.incident_after))
+    known.clocks.get(host)?.due_after(class.shared_incident_after.min(class.incident_after))
 }
 
 /// Holds back the pages for a shared cause until `shared_incident_after`. Returns the other
@@ -132,14 +124,8 @@ pub fn await_shared(
     let must_wait = |decision: &mut Decision| {
         let wait = |&host: &TargetIndex| {
             class_of(known.fleet, host).is_some_and(|class| {
-                !class
-                    .shared_incident_after
-                    .min(class.incident_after)
-                    .is_zero()
-            }) || known
-                .clocks
-                .get(host)
-                .is_some_and(|state| state.restart_end().is_some())
+                !class.shared_incident_after.min(class.incident_after).is_zero()
+            }) || known.clocks.get(host).is_some_and(|state| state.restart_end().is_some())
         };
         decision.rule == Rule::SharedCause && decision.hosts.iter().all(wait)
     };
@@ -153,17 +139,10 @@ pub fn await_shared(
         }
     }
     let mut outages: BTreeMap<_, Decision> = BTreeMap::new();
-    for (host, candidate) in waiting
-        .iter()
-        .filter(|(_, candidate)| candidate.topic == *topic)
-    {
+    for (host, candidate) in waiting.iter().filter(|(_, candidate)| candidate.topic == *topic) {
         if let Some(scope) = &candidate.shared {
             let new = || Decision::new(Rule::SharedCause, topic, (**scope).clone(), Vec::new());
-            outages
-                .entry(scope.to_string())
-                .or_insert_with(new)
-                .hosts
-                .push(host);
+            outages.entry(scope.to_string()).or_insert_with(new).hosts.push(host);
         }
     }
     for outage in outages.into_values() {
@@ -173,16 +152,11 @@ pub fn await_shared(
             .any(|&host| shared_deadline(known, host).is_some_and(|due| due <= now))
         {
             for &host in &outage.hosts {
-                waiting
-                    .hosts
-                    .entry(host)
-                    .and_modify(|candidate| candidate.shared = None);
+                waiting.hosts.entry(host).and_modify(|candidate| candidate.shared = None);
             }
             // A host that is left alone, or in a backoff by now, has its usual deadline.
-            let is_eager = outage
-                .hosts
-                .iter()
-                .any(|&host| !deadlines.is_in_backoff(known, host, now));
+            let is_eager =
+                outage.hosts.iter().any(|&host| !deadlines.is_in_backoff(known, host, now));
             decisions.extend((is_eager && outage.hosts.len() > 1).then_some(outage));
         }
     }

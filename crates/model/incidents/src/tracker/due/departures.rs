@@ -27,10 +27,7 @@ pub fn records_of(
     let departure = move |host| {
         let target = fleet.target(host)?;
         let (state, unjudged) = (known.clocks.get(host), known.inventory.unjudged(host));
-        let mut history = state
-            .map(|state| state.history)
-            .or(unjudged)
-            .unwrap_or_default();
+        let mut history = state.map(|state| state.history).or(unjudged).unwrap_or_default();
         let is_unjudged = unjudged.is_some()
             || state.is_some_and(|state| state.condition == HostCondition::Silent);
         if left.is_some() && !history.allowance.is_zero() {
@@ -57,10 +54,7 @@ pub fn records_of(
                 labels: label_texts(fleet.all_labels_of(target).chain(&group)),
                 domains: domains.map(|&domain| census[domain].scope()).collect(),
                 audience: known.audience(host),
-                since: known
-                    .clocks
-                    .symptom(host)
-                    .map_or(time, |symptom| symptom.since),
+                since: known.clocks.symptom(host).map_or(time, |symptom| symptom.since),
             })
         });
         let is_unwatched = state
@@ -72,9 +66,7 @@ pub fn records_of(
                 && history.past != Past::NeverAnswered
                 && history.downtime.since().is_some()
                 && (is_unwatched || history.allowance.is_zero()),
-            services: state
-                .map(|state| state.services.clone())
-                .unwrap_or_default(),
+            services: state.map(|state| state.services.clone()).unwrap_or_default(),
             left,
             history,
             is_announced,

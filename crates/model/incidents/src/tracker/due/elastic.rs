@@ -64,9 +64,7 @@ impl ElasticGroups {
                 && known.audience(host).severity >= settings.severity(fleet, host, IncidentKind::Down, Severity::Critical)
         };
         known.is_elastic(host)
-            && !self
-                .none_up_since(group_of(fleet, host))
-                .is_some_and(is_among_last)
+            && !self.none_up_since(group_of(fleet, host)).is_some_and(is_among_last)
     }
 
     /// Returns whether a page keeps a failed host of an elastic group.
@@ -81,10 +79,8 @@ impl ElasticGroups {
 
     /// Returns the hosts that their groups have just ceased to need.
     pub fn release(&mut self, known: KnownHosts<'_>, clock: Clock) -> Vec<TargetIndex> {
-        let groups: BTreeMap<_, _> = self
-            .recovering
-            .extract_if(.., |_, due| *due <= clock)
-            .collect();
+        let groups: BTreeMap<_, _> =
+            self.recovering.extract_if(.., |_, due| *due <= clock).collect();
         if groups.is_empty() {
             return Vec::new();
         }
@@ -96,9 +92,7 @@ impl ElasticGroups {
 
 /// Returns the `min_up` of a host's group, or else 0.
 pub fn min_up(fleet: &Fleet, host: TargetIndex) -> u32 {
-    let min = fleet
-        .target(host)
-        .and_then(|target| fleet.group_of(target).min_up);
+    let min = fleet.target(host).and_then(|target| fleet.group_of(target).min_up);
     min.map_or(0, |min| min.hosts)
 }
 

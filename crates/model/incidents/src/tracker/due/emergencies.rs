@@ -38,12 +38,7 @@ pub fn largest(facts: &Facts<'_>) -> Option<DueDomain> {
         if !needs_stale
             || domain.count(&[Unanswered]) > 0 && domain.is_emergency_with(NEVER_ANSWERED)
         {
-            emergencies.push((
-                needs_stale,
-                rank(&domain.tally.without_services()),
-                number,
-                None,
-            ));
+            emergencies.push((needs_stale, rank(&domain.tally.without_services()), number, None));
         }
         for found in census.service_emergencies(number, &[]) {
             emergencies.push((false, rank(&found.tally), number, Some(&*found.service)));
@@ -57,35 +52,21 @@ pub fn largest(facts: &Facts<'_>) -> Option<DueDomain> {
         hosts.retain(|&host| is_concerned(facts, host, service));
         if needs_stale {
             hosts.extend(members_of(facts, number, NEVER_ANSWERED));
-            return Some(DueDomain {
-                rule: Rule::HalfUnanswered,
-                domain: number,
-                hosts,
-            });
+            return Some(DueDomain { rule: Rule::HalfUnanswered, domain: number, hosts });
         }
         let domain = &census[number];
-        let wider = hosts
-            .first()
-            .and_then(|&host| wider_zone(facts, host, &spreading));
+        let wider = hosts.first().and_then(|&host| wider_zone(facts, host, &spreading));
         let Some(wider) = wider.filter(|&wider| {
             domain.is_part
                 && domain.removed == 0
                 && domain.listed() < census[wider].listed()
                 && (hosts.iter()).all(|&host| wider_zone(facts, host, &spreading) == Some(wider))
         }) else {
-            return Some(DueDomain {
-                rule: Rule::Half,
-                domain: number,
-                hosts,
-            });
+            return Some(DueDomain { rule: Rule::Half, domain: number, hosts });
         };
         let tally = census.tally(wider, service);
         if 2 * tally.count(&[Announced, Stale, Unannounced]) >= tally.listed() {
-            return Some(DueDomain {
-                rule: Rule::Spreading,
-                domain: wider,
-                hosts,
-            });
+            return Some(DueDomain { rule: Rule::Spreading, domain: wider, hosts });
         }
     }
     None

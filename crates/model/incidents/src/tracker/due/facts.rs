@@ -84,9 +84,7 @@ impl<'a> Facts<'a> {
             IncidentKind::Service => Vec::from_iter(topic.service.as_deref()),
             IncidentKind::Zombie => {
                 let clocks = self.clocks;
-                let owed = hosts
-                    .iter()
-                    .flat_map(|&host| clocks.unannounced_services(host));
+                let owed = hosts.iter().flat_map(|&host| clocks.unannounced_services(host));
                 Vec::from_iter(owed.collect::<BTreeSet<_>>())
             }
             _ => Vec::new(),

@@ -38,11 +38,7 @@ impl Flaps {
 
     pub fn follow(&mut self, change: &FleetChange) {
         for flap in &mut self.0 {
-            flap.hosts = flap
-                .hosts
-                .iter()
-                .filter_map(|&host| change.follow(host))
-                .collect();
+            flap.hosts = flap.hosts.iter().filter_map(|&host| change.follow(host)).collect();
             flap.hosts.sort_unstable();
         }
     }

@@ -51,16 +51,11 @@ pub fn finish(
     times: Times,
 ) -> Vec<TargetIndex> {
     let now = times.now;
-    let gathering = waiting
-        .iter()
-        .filter(|(_, candidate)| candidate.phase == Phase::Gathering);
+    let gathering = waiting.iter().filter(|(_, candidate)| candidate.phase == Phase::Gathering);
     let mut hosts: Vec<_> = gathering.map(|(host, _)| host).collect();
     hosts.retain(|&host| end_of(waiting, known, host, role, times).is_some_and(|due| due <= now));
     // New hosts go on together, or a ticket for the first would precede the page for all.
-    if hosts
-        .iter()
-        .any(|&host| known.clocks.has_never_answered(host))
-    {
+    if hosts.iter().any(|&host| known.clocks.has_never_answered(host)) {
         hosts.extend(waiting.select(&Topic::DOWN, |candidate| {
             candidate.need == Need::NeverAnswered && candidate.hold <= now
         }));
@@ -78,17 +73,10 @@ fn end_allowances_with(
     now: Clock,
 ) -> Vec<TargetIndex> {
     let clocks = known.clocks;
-    let allowance = due
-        .iter()
-        .map(|&host| clocks.history(host).allowance)
-        .max()
-        .unwrap_or_default();
+    let allowance =
+        due.iter().map(|&host| clocks.history(host).allowance).max().unwrap_or_default();
     let mut hosts = Vec::new();
-    for (&host, candidate) in waiting
-        .hosts
-        .iter_mut()
-        .take_while(|_| !allowance.is_zero())
-    {
+    for (&host, candidate) in waiting.hosts.iter_mut().take_while(|_| !allowance.is_zero()) {
         let history = clocks.history(host);
         if candidate.phase == Phase::Gathering
             && candidate.since.is_some()

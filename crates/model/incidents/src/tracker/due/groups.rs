@@ -94,16 +94,12 @@ pub struct Groups {
 impl Groups {
     /// Continues with the census of a new fleet.
     pub fn follow_fleet(&mut self, known: KnownHosts<'_>, census: &Census) {
-        self.all = census
-            .groups(known.fleet)
-            .map(|entry| entry.1.clone())
-            .collect();
+        self.all = census.groups(known.fleet).map(|entry| entry.1.clone()).collect();
         self.changed = (0..self.all.len()).collect();
         let names: HashSet<_> = self.all.iter().map(|group| &*group.name).collect();
         self.times.retain(|group, _| names.contains(&**group));
         self.elastic.retain(|group| names.contains(group));
-        self.short
-            .retain(|_, shortage| names.contains(&*shortage.group.name));
+        self.short.retain(|_, shortage| names.contains(&*shortage.group.name));
         self.unannounced.clear();
     }
 
@@ -114,9 +110,7 @@ impl Groups {
     /// Returns the affected members of an incident of whole groups, in the order of the fleet.
     pub fn failing_in(&self, open: &OpenIncident) -> Vec<&Shortage> {
         let affected = open.members.values().filter(|member| member.is_affected);
-        let mut short: Vec<_> = affected
-            .filter_map(|member| self.short.get(&member.key))
-            .collect();
+        let mut short: Vec<_> = affected.filter_map(|member| self.short.get(&member.key)).collect();
         short.sort_unstable_by_key(|shortage| shortage.domain);
         short
     }
@@ -154,8 +148,7 @@ impl Groups {
                     old => old.map_or(Clock::ZERO, |old| old.hold),
                 };
                 shortage.due = self.deadline(known, census, &shortage);
-                self.unannounced
-                    .extend((!shortage.is_announced).then_some(key));
+                self.unannounced.extend((!shortage.is_announced).then_some(key));
                 self.short.insert(key, shortage);
             }
             if none_up != self.elastic.none_up_since(&name) {
@@ -182,15 +175,11 @@ impl Groups {
             return;
         }
         for (host, state) in known.clocks.iter() {
-            if let Some(domain) = census
-                .group_of(host)
-                .filter(|domain| unclear.contains(domain))
+            if let Some(domain) = census.group_of(host).filter(|domain| unclear.contains(domain))
                 && census.entry(host).is_by_service
                 && let Some(memory) = self.memories.get_mut(&*self.all[domain].name)
             {
-                memory
-                    .lost_services
-                    .retain(|name| state.services.is_dead(name));
+                memory.lost_services.retain(|name| state.services.is_dead(name));
                 if memory.lost_services.is_empty() {
                     unclear.remove(&domain);
                 }
@@ -220,17 +209,12 @@ impl Groups {
         if !is_elastic && memory.is_none_or(|memory| memory.lost_services.is_empty()) {
             up += counts.tally.count_by_service(&[Announced]);
         }
-        let labels = if up < needed {
-            labels_of(group)
-        } else {
-            BTreeMap::new()
-        };
+        let labels = if up < needed { labels_of(group) } else { BTreeMap::new() };
         let has_window = up < needed && step.view.excuses(key, &labels);
         if is_elastic && up + hosts.maintained < needed && !has_window {
             self.elastic.note_short(name, up == 0, clock);
         } else {
-            self.elastic
-                .note_enough(name, clock + step.settings.resolve_after);
+            self.elastic.note_enough(name, clock + step.settings.resolve_after);
         }
         if (up > 0 || is_elastic) && !self.times.contains_key(name) {
             self.times.entry(name.to_owned()).or_default();
@@ -313,16 +297,11 @@ impl Groups {
         // A group with repeated brief shortages must still become due.
         let gathered = (time.since()? + GROUP_GATHER).min(time.reaches(limit + MAX_SKEW)?);
         let emptied = none_up.map(|since| since + GROUP_GATHER);
-        Some(time.reaches(limit)?.max(gathered).max(shortage.hold))
-            .max(late)
-            .max(emptied)
+        Some(time.reaches(limit)?.max(gathered).max(shortage.hold)).max(late).max(emptied)
     }
 
     pub fn next_due(&self, clock: Clock) -> Option<Clock> {
-        self.unannounced()
-            .filter_map(|shortage| shortage.due)
-            .filter(|&due| due > clock)
-            .min()
+        self.unannounced().filter_map(|shortage| shortage.due).filter(|&due| due > clock).min()
     }
 
     pub fn since(&self, group: &str) -> u64 {
@@ -331,9 +310,7 @@ impl Groups {
 
     /// Returns whether too few hosts of a group work, without an excuse.
     pub fn is_short(&self, group: &str) -> bool {
-        self.times
-            .get(group)
-            .is_some_and(|time| time.since().is_some())
+        self.times.get(group).is_some_and(|time| time.since().is_some())
     }
 
     /// Notes the groups whose maintenance has begun or ended. Returns whether there are any.
@@ -341,11 +318,8 @@ impl Groups {
         let differs = |shortage: &&Shortage| {
             shortage.has_window != step.view.excuses(shortage.key, &shortage.labels)
         };
-        let changed: Vec<_> = self
-            .unannounced()
-            .filter(differs)
-            .map(|shortage| shortage.domain)
-            .collect();
+        let changed: Vec<_> =
+            self.unannounced().filter(differs).map(|shortage| shortage.domain).collect();
         self.changed.extend(&changed);
         !changed.is_empty()
     }
@@ -370,21 +344,14 @@ impl Groups {
         removed: &[TargetIndex],
         clock: Clock,
     ) {
-        self.memories
-            .retain(|group, _| self.times.contains_key(group));
+        self.memories.retain(|group, _| self.times.contains_key(group));
         for &host in removed {
-            let memory = self
-                .memories
-                .entry(group_of(known.fleet, host).to_owned())
-                .or_default();
+            let memory = self.memories.entry(group_of(known.fleet, host).to_owned()).or_default();
             if std::mem::replace(&mut memory.removed, clock) + MEMORY < clock {
                 memory.recipients.clear();
             }
             add_recipient(known, &mut memory.recipients, host);
-            let CensusEntry {
-                standing,
-                is_by_service,
-            } = census.entry(host);
+            let CensusEntry { standing, is_by_service } = census.entry(host);
             let is_lost = !matches!(standing, Standing::Maintenance | Standing::Stale);
             memory.has_lost_hosts |= is_lost;
             // A host that has yet to boot, or that has paged as a whole, has provided nothing.
@@ -411,12 +378,7 @@ pub fn needed(group: &Group) -> u32 {
 }
 
 fn labels_of(group: &Group) -> BTreeMap<String, String> {
-    label_texts(
-        group
-            .labels
-            .iter()
-            .chain(&[("group".into(), group.name.clone())]),
-    )
+    label_texts(group.labels.iter().chain(&[("group".into(), group.name.clone())]))
 }
 
 pub fn add_recipient(known: KnownHosts<'_>, all: &mut Vec<Recipient>, host: TargetIndex) {
@@ -425,19 +387,11 @@ pub fn add_recipient(known: KnownHosts<'_>, all: &mut Vec<Recipient>, host: Targ
         return;
     };
     let severity =
-        known
-            .inventory
-            .settings
-            .severity(fleet, host, IncidentKind::Down, Severity::Critical);
+        known.inventory.settings.severity(fleet, host, IncidentKind::Down, Severity::Critical);
     if let Some(same) = all.iter_mut().find(|recipient| recipient.owner == owner) {
         same.severity = same.severity.max(severity);
-        same.labels
-            .retain(|name, value| fleet.label_of(target, name) == Some(value));
+        same.labels.retain(|name, value| fleet.label_of(target, name) == Some(value));
     } else {
-        all.push(Recipient {
-            owner,
-            severity,
-            labels: label_texts(fleet.all_labels_of(target)),
-        });
+        all.push(Recipient { owner, severity, labels: label_texts(fleet.all_labels_of(target)) });
     }
 }

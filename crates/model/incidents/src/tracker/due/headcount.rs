@@ -32,9 +32,7 @@ pub struct Headcount {
 impl Headcount {
     /// Returns whether the pages for the group's hosts also reach the owners of the excused ones.
     pub fn reaches_all_owners(&self) -> bool {
-        self.severities
-            .values()
-            .all(|[announced, excused]| announced >= excused)
+        self.severities.values().all(|[announced, excused]| announced >= excused)
     }
 }
 
@@ -54,12 +52,7 @@ pub fn take(
     if all.is_empty() {
         return all;
     }
-    for group in known
-        .inventory
-        .unjudged
-        .iter()
-        .filter_map(|listing| census.group_of(listing.0))
-    {
+    for group in known.inventory.unjudged.iter().filter_map(|listing| census.group_of(listing.0)) {
         all.entry(group).and_modify(|count| count.is_unsure = true);
     }
     for (host, state) in known.clocks.iter() {
@@ -68,10 +61,7 @@ pub fn take(
         };
         match census.standing(host) {
             Gathering | Pending
-                if matches!(
-                    state.condition,
-                    HostCondition::Silent | HostCondition::Unknown
-                ) =>
+                if matches!(state.condition, HostCondition::Silent | HostCondition::Unknown) =>
             {
                 let has_worked =
                     !state.is_out() || state.has_only_paged_services() && !known.is_elastic(host);
@@ -88,10 +78,7 @@ pub fn take(
             standing @ (Announced | Elastic) if known.is_elastic(host) => {
                 let severity =
                     settings.severity(fleet, host, IncidentKind::Down, Severity::Critical);
-                let highest = count
-                    .severities
-                    .entry(known.audience(host).owner)
-                    .or_default();
+                let highest = count.severities.entry(known.audience(host).owner).or_default();
                 let highest = &mut highest[usize::from(standing == Elastic)];
                 *highest = Some(severity).max(*highest);
             }

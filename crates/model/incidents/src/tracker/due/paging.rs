@@ -61,10 +61,7 @@ pub fn index(
                 _ => Wait::Deadline,
             };
             let due = time + due.saturating_sub(clock).as_millis() as u64;
-            entries.insert(
-                host,
-                Entry::Waiting(wait, due, known.audience(host).severity),
-            );
+            entries.insert(host, Entry::Waiting(wait, due, known.audience(host).severity));
         }
     }
     let is_outage = |open: &&OpenIncident| open.headline().kind.is_outage();

@@ -19,9 +19,9 @@ use crate::{
 
 /// Returns the unannounced and silent hosts that have at least reached a phase.
 pub fn unannounced(facts: &Facts<'_>, topic: &Topic, phase: Phase) -> Vec<TargetIndex> {
-    facts.waiting.select(topic, |candidate| {
-        candidate.phase >= phase && candidate.is_unannounced(facts.now)
-    })
+    facts
+        .waiting
+        .select(topic, |candidate| candidate.phase >= phase && candidate.is_unannounced(facts.now))
 }
 
 /// Rules 1 and 2: returns the hosts that have reached their deadline.
@@ -30,10 +30,7 @@ pub fn overdue(facts: &Facts<'_>, topic: &Topic) -> BTreeMap<TargetIndex, Rule> 
         let (due, rule) = facts.deadlines.deadline(facts.known, host)?;
         (due <= facts.now).then_some((host, rule))
     };
-    unannounced(facts, topic, Phase::Searched)
-        .iter()
-        .filter_map(rule)
-        .collect()
+    unannounced(facts, topic, Phase::Searched).iter().filter_map(rule).collect()
 }
 
 /// A start without history pages once for all hosts that are down.
@@ -45,20 +42,12 @@ pub fn cold_start(facts: &Facts<'_>) -> Vec<TargetIndex> {
 
 /// Returns the hosts that stay down after most of their outage has recovered.
 pub fn still_down(facts: &Facts<'_>, topic: &Topic) -> Vec<TargetIndex> {
-    once_gathered(
-        facts,
-        facts
-            .waiting
-            .select(topic, |candidate| candidate.need == Need::StillDown),
-    )
+    once_gathered(facts, facts.waiting.select(topic, |candidate| candidate.need == Need::StillDown))
 }
 
 /// Returns all the hosts as soon as the first has ended its gathering, and none before.
 fn once_gathered(facts: &Facts<'_>, hosts: Vec<TargetIndex>) -> Vec<TargetIndex> {
-    if hosts
-        .iter()
-        .all(|&host| facts.waiting.is_at(host, Phase::Gathering))
-    {
+    if hosts.iter().all(|&host| facts.waiting.is_at(host, Phase::Gathering)) {
         Vec::new()
     } else {
         hosts
@@ -74,9 +63,7 @@ pub fn unanswered(facts: &Facts<'_>, topic: &Topic) -> Vec<TargetIndex> {
 
 /// Hosts that are still in service have no deadline, and are due after their gathering.
 pub fn degraded(facts: &Facts<'_>, topic: &Topic) -> Vec<TargetIndex> {
-    facts
-        .waiting
-        .select(topic, |candidate| candidate.phase > Phase::Gathering)
+    facts.waiting.select(topic, |candidate| candidate.phase > Phase::Gathering)
 }
 
 /// Returns when a successor is due for an incident that has grown far beyond its first message, or
@@ -94,10 +81,7 @@ pub fn growth(fleet: &Fleet, open: &OpenIncident) -> Option<(Clock, Rule)> {
     };
     let host = has_grown.then(|| open.affected().next())??;
     let due = open.began + interval_of(fleet, host) * 2 * OUTAGE_INTERVALS;
-    let (due, rule) = if is_stale {
-        (open.opened + MEMORY, Rule::NeverAnswered)
-    } else {
-        (due, Rule::Immediate)
-    };
+    let (due, rule) =
+        if is_stale { (open.opened + MEMORY, Rule::NeverAnswered) } else { (due, Rule::Immediate) };
     Some((due.max(open.wave.last_arrival.unwrap_or_default()), rule))
 }

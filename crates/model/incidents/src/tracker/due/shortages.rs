@@ -45,20 +45,13 @@ pub fn describe(
     is_lone: bool,
     has_left_healthy: bool,
 ) -> String {
-    let (first, listed) = (
-        short[0],
-        short
-            .iter()
-            .map(|shortage| census[shortage.domain].listed())
-            .sum(),
-    );
+    let (first, listed) =
+        (short[0], short.iter().map(|shortage| census[shortage.domain].listed()).sum());
     let state = match lack(short, false) {
         _ if listed == 0 => "no host is listed",
-        _ if is_lone => &format!(
-            "{} of {} working",
-            text::number(first.working),
-            text::hosts(listed)
-        ),
+        _ if is_lone => {
+            &format!("{} of {} working", text::number(first.working), text::hosts(listed))
+        }
         Lack::TooFew => "fewer hosts than min_up work",
         _ => "no host works",
     };
@@ -78,12 +71,7 @@ pub fn none_up(facts: &Facts<'_>) -> Vec<DueDomain> {
         let since = facts.groups.elastic.none_up_since(&shortage.group.name);
         shortage.group.min_up.is_none() || since.is_some_and(|since| since + NONE_UP <= facts.now)
     });
-    with_hosts(
-        facts,
-        Rule::NoneUp,
-        &groups,
-        &[Gathering, Unannounced, Unanswered, Stale, Pending],
-    )
+    with_hosts(facts, Rule::NoneUp, &groups, &[Gathering, Unannounced, Unanswered, Stale, Pending])
 }
 
 /// The last living host of several pages at once, and so does the last one with a service.
@@ -112,13 +100,7 @@ pub fn last_hosts(facts: &Facts<'_>) -> Vec<DueDomain> {
 /// had paged, or with `None` if they were down as a whole.
 fn removed_after_page(facts: &Facts<'_>) -> HashSet<(u64, Option<String>)> {
     let mut found = HashSet::default();
-    for record in facts
-        .inventory
-        .records
-        .0
-        .values()
-        .filter(|record| record.is_announced)
-    {
+    for record in facts.inventory.records.0.values().filter(|record| record.is_announced) {
         if record.services.are_only_fault(&record.history) {
             let dead = record.services.dead();
             found.extend(dead.map(|service| (record.group, Some(service.to_owned()))));
@@ -155,11 +137,7 @@ fn last_with_service(
     let (known, domains) = (facts.known, groups.keys().copied());
     let others = headcount::take(known, census, facts.step, facts.clock, domains);
     groups.retain(|group, _| others.get(group).is_none_or(|hosts| !hosts.is_unsure));
-    let due = |(domain, hosts)| DueDomain {
-        rule: Rule::LastHost,
-        domain,
-        hosts,
-    };
+    let due = |(domain, hosts)| DueDomain { rule: Rule::LastHost, domain, hosts };
     groups.into_iter().map(due).collect()
 }
 
@@ -198,20 +176,13 @@ fn with_hosts(
     if groups.is_empty() {
         return Vec::new();
     }
-    let mut hosts: HashMap<_, _> = groups
-        .iter()
-        .map(|shortage| (shortage.domain, Vec::new()))
-        .collect();
+    let mut hosts: HashMap<_, _> =
+        groups.iter().map(|shortage| (shortage.domain, Vec::new())).collect();
     for host in emergencies::failing(facts, standings) {
         if let Some(domain) = facts.census.group_of(host)
-            && facts
-                .waiting
-                .get(host)
-                .is_none_or(|candidate| candidate.need != Need::Elastic)
+            && facts.waiting.get(host).is_none_or(|candidate| candidate.need != Need::Elastic)
         {
-            hosts
-                .entry(domain)
-                .and_modify(|of_group| of_group.push(host));
+            hosts.entry(domain).and_modify(|of_group| of_group.push(host));
         }
     }
     let due = |shortage: &&Shortage| DueDomain {
@@ -228,16 +199,9 @@ fn unreported<'a>(
     by: Clock,
     wanted: impl Fn(&Shortage) -> bool,
 ) -> Vec<&'a Shortage> {
-    let due = facts
-        .groups
-        .unannounced()
-        .filter(|shortage| shortage.is_due(by) && wanted(shortage));
+    let due = facts.groups.unannounced().filter(|shortage| shortage.is_due(by) && wanted(shortage));
     let mut due: BTreeMap<_, _> = due.map(|shortage| (shortage.key, shortage)).collect();
-    for open in facts
-        .open
-        .iter()
-        .filter(|open| open.headline().short_group().is_some())
-    {
+    for open in facts.open.iter().filter(|open| open.headline().short_group().is_some()) {
         // As with hosts, the few that stay short after most have recovered get a page of their own.
         let left = open.members.len();
         if open.has_several_groups()
@@ -266,18 +230,13 @@ fn unreported<'a>(
             }
         }
     }
-    let mut due: BTreeMap<_, _> = due
-        .into_values()
-        .map(|shortage| (&*shortage.group.name, shortage))
-        .collect();
+    let mut due: BTreeMap<_, _> =
+        due.into_values().map(|shortage| (&*shortage.group.name, shortage)).collect();
     for open in facts.open {
         if !due.is_empty() && open.headline().is_outage_of_hosts() {
             let groups = &open.incident.groups;
             let named: Vec<_> = if groups.len() < due.len() {
-                groups
-                    .iter()
-                    .filter_map(|name| due.get(&**name).copied())
-                    .collect()
+                groups.iter().filter_map(|name| due.get(&**name).copied()).collect()
             } else {
                 due.values()
                     .copied()
@@ -296,9 +255,7 @@ fn unreported<'a>(
 /// monitor that was away finds both at once, and cannot tell when they happened.
 fn age_of_later_loss(facts: &Facts<'_>, shortage: &Shortage) -> Option<Duration> {
     let (groups, name) = (facts.groups, &shortage.group.name);
-    let age = facts
-        .clock
-        .saturating_sub(groups.elastic.none_up_since(name)?);
+    let age = facts.clock.saturating_sub(groups.elastic.none_up_since(name)?);
     (age + MAX_VERDICT_WAIT < facts.step.age_of(groups.since(name))).then_some(age)
 }
 
@@ -321,10 +278,8 @@ fn reported_by<'a>(
                 || grown >= short.max(emptied.unwrap_or_default())
                 || *is_growing)
     });
-    let mut unseen: HashMap<_, _> = named
-        .iter()
-        .map(|&shortage| (shortage.domain, shortage))
-        .collect();
+    let mut unseen: HashMap<_, _> =
+        named.iter().map(|&shortage| (shortage.domain, shortage)).collect();
     let affected = open.members.iter().filter(|(_, member)| member.is_affected);
     let groups = affected.filter_map(|(subject, _)| match subject {
         MemberId::Host(host) => facts.census.group_of(*host),
@@ -333,10 +288,7 @@ fn reported_by<'a>(
             Some(facts.groups.short.get(&group)?.domain)
         }
     });
-    groups
-        .filter_map(|group| unseen.remove(&group))
-        .take(named.len())
-        .collect()
+    groups.filter_map(|group| unseen.remove(&group)).take(named.len()).collect()
 }
 
 /// Returns whether a group has `min_up`, or lists a failed host that is no longer booting.

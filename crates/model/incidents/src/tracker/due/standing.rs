@@ -43,10 +43,7 @@ impl CensusEntry {
     pub const UP: Self = Self::of_host(Standing::Up);
 
     pub const fn of_host(standing: Standing) -> Self {
-        Self {
-            standing,
-            is_by_service: false,
-        }
+        Self { standing, is_by_service: false }
     }
 }
 
@@ -136,10 +133,7 @@ pub fn of_service(state: Option<&HostState>, whole: CensusEntry, service: &str) 
     if clock.is_some_and(ServiceClock::is_known_dead) {
         return CensusEntry::of_host(Standing::Maintenance);
     }
-    let announced = CensusEntry {
-        standing: Standing::Announced,
-        ..whole
-    };
+    let announced = CensusEntry { standing: Standing::Announced, ..whole };
     match (clock.filter(|clock| clock.is_dead()), whole.is_by_service) {
         (None, true) => CensusEntry::UP,
         (Some(clock), true) if !clock.is_owed() => announced,

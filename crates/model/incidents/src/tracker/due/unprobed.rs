@@ -13,10 +13,8 @@ use crate::{
 };
 
 fn topics() -> [Topic; 2] {
-    [Symptom::UNREACHABLE, Symptom::UNRESOLVED].map(|cause| Topic {
-        kind: IncidentKind::Unwatched,
-        service: Some(cause.into()),
-    })
+    [Symptom::UNREACHABLE, Symptom::UNRESOLVED]
+        .map(|cause| Topic { kind: IncidentKind::Unwatched, service: Some(cause.into()) })
 }
 
 /// Unwatched hosts that have never answered get a ticket.
@@ -39,32 +37,17 @@ pub fn emergencies(facts: &Facts<'_>) -> (Vec<Decision>, Option<Clock>) {
         Some(state.excused_until().max(boot))
     };
     let (mut decisions, mut timers) = (tickets(facts), Vec::new());
-    for Decision {
-        rule, topic, hosts, ..
-    } in &mut decisions
-    {
+    for Decision { rule, topic, hosts, .. } in &mut decisions {
         let is_new = hosts.iter().filter_map(due).any(|due| due <= facts.now);
-        let tickets = facts
-            .open
-            .iter()
-            .filter(|open| topic.matches(open.headline()));
+        let tickets = facts.open.iter().filter(|open| topic.matches(open.headline()));
         hosts.extend(
             tickets
                 .flat_map(OpenIncident::affected)
                 .filter(|&host| census.standing(host) == Standing::Stale),
         );
-        timers.extend(
-            hosts
-                .iter()
-                .filter_map(due)
-                .filter(|&due| due > facts.now)
-                .min(),
-        );
+        timers.extend(hosts.iter().filter_map(due).filter(|&due| due > facts.now).min());
         let is_due = is_new
-            || hosts
-                .iter()
-                .filter_map(due)
-                .any(|due| facts.last_run < due && due <= facts.now);
+            || hosts.iter().filter_map(due).any(|due| facts.last_run < due && due <= facts.now);
         hosts.retain(|&host| {
             is_due
                 && census

@@ -83,9 +83,8 @@ impl Waiting {
     pub fn note(&mut self, host: TargetIndex, topic: Topic, state: &HostState, clock: Clock) {
         let before = self.hosts.remove(&host);
         // A change from one kind of outage to another does not restart the wait.
-        let outage = before
-            .as_ref()
-            .filter(|earlier| earlier.topic.kind.is_outage() && state.is_out());
+        let outage =
+            before.as_ref().filter(|earlier| earlier.topic.kind.is_outage() && state.is_out());
         let since = outage.and_then(|earlier| earlier.since);
         let (hold, is_unwatched) = (state.excused_until(), topic.kind == IncidentKind::Unwatched);
         // The verdicts that end an allowance early are gathered like any others.
@@ -103,11 +102,7 @@ impl Waiting {
                 phase: Phase::Gathering,
                 since,
                 // Behind a parent that has returned, a host is unwatched until its next answer.
-                hold: if was_out {
-                    clock + MAX_VERDICT_WAIT
-                } else {
-                    hold
-                },
+                hold: if was_out { clock + MAX_VERDICT_WAIT } else { hold },
                 shared: None,
                 is_owed: false,
                 is_covered: false,
@@ -159,9 +154,8 @@ impl Waiting {
     ) {
         self.longest = self.longest(old, clock);
         let hosts = std::mem::take(&mut self.hosts).into_iter();
-        self.hosts = hosts
-            .filter_map(|(host, candidate)| Some((follow(host)?, candidate)))
-            .collect();
+        self.hosts =
+            hosts.filter_map(|(host, candidate)| Some((follow(host)?, candidate))).collect();
     }
 
     pub fn get(&self, host: TargetIndex) -> Option<&Candidate> {
@@ -179,8 +173,7 @@ impl Waiting {
     }
 
     pub fn is_at(&self, host: TargetIndex, phase: Phase) -> bool {
-        self.get(host)
-            .is_some_and(|candidate| candidate.phase == phase)
+        self.get(host).is_some_and(|candidate| candidate.phase == phase)
     }
 
     pub fn waits_since(&self, host: TargetIndex) -> Option<Clock> {
@@ -215,10 +208,7 @@ impl Waiting {
     }
 
     pub fn remove(&mut self, fleet: &Fleet, host: TargetIndex, clock: Clock) {
-        let waited = self
-            .hosts
-            .remove(&host)
-            .and_then(|candidate| candidate.waited(clock));
+        let waited = self.hosts.remove(&host).and_then(|candidate| candidate.waited(clock));
         if waited > self.longest.as_ref().map(|longest| longest.0) {
             self.longest = waited.zip(fleet.target(host).map(|target| fleet.id_of(target)));
         }
@@ -226,9 +216,8 @@ impl Waiting {
 
     /// Returns the longest time that a host has been unannounced.
     pub fn longest(&self, fleet: &Fleet, clock: Clock) -> Option<(Duration, TargetId)> {
-        let waits = self
-            .iter()
-            .filter_map(|(host, candidate)| Some((candidate.waited(clock)?, host)));
+        let waits =
+            self.iter().filter_map(|(host, candidate)| Some((candidate.waited(clock)?, host)));
         let longest = waits.max();
         let longest =
             longest.and_then(|(time, host)| Some((time, fleet.id_of(fleet.target(host)?))));
@@ -243,9 +232,8 @@ impl Waiting {
 
     /// Returns the `wanted` hosts with a symptom, in ascending order.
     pub fn select(&self, topic: &Topic, wanted: impl Fn(&Candidate) -> bool) -> Vec<TargetIndex> {
-        let hosts = self
-            .iter()
-            .filter(|(_, candidate)| candidate.topic == *topic && wanted(candidate));
+        let hosts =
+            self.iter().filter(|(_, candidate)| candidate.topic == *topic && wanted(candidate));
         hosts.map(|(host, _)| host).collect()
     }
 
@@ -281,10 +269,7 @@ impl Waiting {
             IncidentKind::Disputed => class.interval.min(MAX_GATHER) * 2 + MAX_GATHER * 2,
             _ => class.interval.min(MAX_GATHER) * 4 / 5,
         };
-        let last = self
-            .arrivals
-            .get(&kind)
-            .map_or(since, |&last| last.max(since));
+        let last = self.arrivals.get(&kind).map_or(since, |&last| last.max(since));
         let complete = last + GATHER_QUIET.min(class.interval);
         let latest = since + MAX_GATHER.min(class.interval.max(GATHER_QUIET));
         let gathered = complete.min(latest).max(since + notice);

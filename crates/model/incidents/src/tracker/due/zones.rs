@@ -65,23 +65,14 @@ impl Zones {
     /// Returns the zones in which three narrower zones have paged by rule 3 and are still down.
     pub fn spreading(&self, census: &Census, clock: Clock) -> Vec<(DomainIndex, Audience)> {
         let mut parts: HashMap<_, Vec<_>> = HashMap::default();
-        for zone in self
-            .fallen
-            .iter()
-            .filter(|zone| clock < zone.paged + MEMORY)
-        {
+        for zone in self.fallen.iter().filter(|zone| clock < zone.paged + MEMORY) {
             if let Some(number) = census.find(&zone.scope)
                 && let Some(wider) = census[number].wider
                 && let tally = census.tally(number, zone.service.as_deref())
                 && 2 * tally.count(&[Standing::Announced]) >= tally.listed()
             {
                 let audience = &zone.audience;
-                let key = (
-                    wider,
-                    audience.severity as u8,
-                    &audience.owner,
-                    audience.service,
-                );
+                let key = (wider, audience.severity as u8, &audience.owner, audience.service);
                 parts.entry(key).or_default().push((number, audience));
             }
         }

@@ -30,10 +30,7 @@ impl Offers {
         let (before, mut offers) = (std::mem::take(&mut self.heard), offers.to_vec());
         offers.retain(|offer| offer.is_of_hosts() && offer.pattern != Pattern::Restarts);
         let heard = |offer: &Headline| before.get(&offer.id).copied().unwrap_or(clock);
-        self.heard = offers
-            .iter()
-            .map(|offer| (offer.id.clone(), heard(offer)))
-            .collect();
+        self.heard = offers.iter().map(|offer| (offer.id.clone(), heard(offer))).collect();
         // A monitor that was away cannot tell the incidents of one scope apart. Each then gets all
         // hosts, and so none ends early.
         let scopes = offers.chunk_by(|one, other| {
@@ -64,13 +61,10 @@ impl Offers {
 pub fn fits(facts: &Facts<'_>, topic: &Topic, host: TargetIndex) -> bool {
     let clocks = facts.clocks;
     let is_owed = |name| clocks.unannounced_services(host).any(|owed| owed == name);
-    [
-        clocks.topic(host),
-        Topic::of_condition(clocks.condition(host)),
-    ]
-    .iter()
-    .flatten()
-    .any(|found| found == topic)
+    [clocks.topic(host), Topic::of_condition(clocks.condition(host))]
+        .iter()
+        .flatten()
+        .any(|found| found == topic)
         || topic.kind == IncidentKind::Service && topic.service.as_deref().is_some_and(is_owed)
 }
 
@@ -115,12 +109,9 @@ fn reconstruct(facts: &Facts<'_>, offer: &Headline, heard: Clock) -> (Decision, 
     let mut hosts = Vec::new();
     if let IncidentScope::Target(id) = &offer.scope {
         hosts.extend(facts.fleet.find(id).filter(is_member));
-        let machine = hosts
-            .first()
-            .map(|&host| machines::key(facts.fleet, &topic, host));
-        let twins = machine
-            .filter(|_| offer.count > 1)
-            .map(|_| facts.waiting.select(&topic, |_| true));
+        let machine = hosts.first().map(|&host| machines::key(facts.fleet, &topic, host));
+        let twins =
+            machine.filter(|_| offer.count > 1).map(|_| facts.waiting.select(&topic, |_| true));
         let twins = twins.into_iter().flatten();
         hosts.extend(
             twins
@@ -140,11 +131,7 @@ fn reconstruct(facts: &Facts<'_>, offer: &Headline, heard: Clock) -> (Decision, 
         if is_overdue || counts_stale {
             let all = clocks.hosts().into_iter();
             candidates.extend(all.filter(|&host| {
-                if clocks.has_never_answered(host) {
-                    counts_stale
-                } else {
-                    is_overdue
-                }
+                if clocks.has_never_answered(host) { counts_stale } else { is_overdue }
             }));
         }
         candidates.retain(is_member);
@@ -184,16 +171,10 @@ fn causes_of(
     candidates: &[TargetIndex],
 ) -> Vec<TargetIndex> {
     let domains = facts.domains();
-    let mut parents: BTreeSet<_> = hosts
-        .iter()
-        .flat_map(|&host| domains.ancestors(host))
-        .collect();
+    let mut parents: BTreeSet<_> = hosts.iter().flat_map(|&host| domains.ancestors(host)).collect();
     parents.retain(|&parent| has(candidates, parent) && domains.serves_mostly(parent, hosts.len()));
     let is_related = |&host: &TargetIndex| {
-        domains
-            .ancestors(host)
-            .chain([host])
-            .any(|ancestor| parents.contains(&ancestor))
+        domains.ancestors(host).chain([host]).any(|ancestor| parents.contains(&ancestor))
     };
     candidates.iter().copied().filter(is_related).collect()
 }

@@ -39,9 +39,7 @@ pub fn narrow(
     if shared.len() > MAX_SEPARATE_SITES
         || strays.len() > MAX_SEPARATE_SITES.min(finding.hosts.len() / 3)
     {
-        finding.scope = sites
-            .domains
-            .narrowest(&finding.hosts, &facts.step.settings.topology);
+        finding.scope = sites.domains.narrowest(&finding.hosts, &facts.step.settings.topology);
         return vec![finding];
     }
     lone.extend(strays);
@@ -64,22 +62,13 @@ pub fn merge(facts: &Facts<'_>, topic: &Topic, findings: &mut Vec<FailedScope>) 
     if topic.kind != IncidentKind::Loss || count <= MAX_SITE_PAGES {
         return;
     }
-    let merged = findings
-        .extract_if(.., |finding| is_site(finding))
-        .reduce(|mut all, next| {
-            all.hosts.extend(next.hosts);
-            FailedScope {
-                size: all.size + next.size,
-                elsewhere: next.elsewhere,
-                ..all
-            }
-        });
+    let merged = findings.extract_if(.., |finding| is_site(finding)).reduce(|mut all, next| {
+        all.hosts.extend(next.hosts);
+        FailedScope { size: all.size + next.size, elsewhere: next.elsewhere, ..all }
+    });
     findings.extend(merged.map(|mut all| {
         sort(&mut all.hosts);
-        FailedScope {
-            scope: facts.domains().narrowest(&all.hosts, topology),
-            ..all
-        }
+        FailedScope { scope: facts.domains().narrowest(&all.hosts, topology), ..all }
     }));
 }
 
@@ -93,14 +82,11 @@ pub fn has_new_site(facts: &Facts<'_>, open: &OpenIncident, hosts: &[TargetIndex
         return false;
     };
     let members = sites.divide(open.hosts().map(|entry| entry.0));
-    sites
-        .divide(hosts.iter().copied())
-        .iter()
-        .any(|(site, new)| {
-            site.is_some()
-                && new.len() >= MIN_SHARED_HOSTS as usize
-                && new.len() > 2 * members.get(site).map_or(0, Vec::len)
-        })
+    sites.divide(hosts.iter().copied()).iter().any(|(site, new)| {
+        site.is_some()
+            && new.len() >= MIN_SHARED_HOSTS as usize
+            && new.len() > 2 * members.get(site).map_or(0, Vec::len)
+    })
 }
 
 /// Returns whether four in five sites of a scope suffer. Jittery hosts turn slow at random times,
@@ -122,11 +108,7 @@ fn is_everywhere(
             counts.entry(sites.among(&cohort.domains)).or_default()[1] += u64::from(cohort.hosts);
         }
     }
-    for (host, state) in facts
-        .clocks
-        .iter()
-        .filter(|entry| domains.contains(&extent, entry.0))
-    {
+    for (host, state) in facts.clocks.iter().filter(|entry| domains.contains(&extent, entry.0)) {
         let [bad, all] = counts.entry(sites.among(domains.of(host))).or_default();
         if state.is_out() || state.condition == HostCondition::Maintenance {
             *all = all.saturating_sub(1);
@@ -136,9 +118,7 @@ fn is_everywhere(
     }
     counts.retain(|_, count| count[1] >= MIN_SHARED_HOSTS.into());
     let [bad, all] = [0, 1].map(|at| counts.values().map(|count| count[at]).sum::<u64>());
-    let suffering = counts
-        .values()
-        .filter(|count| 3 * count[0] * all >= bad * count[1]);
+    let suffering = counts.values().filter(|count| 3 * count[0] * all >= bad * count[1]);
     5 * suffering.count() >= 4 * counts.len()
 }
 
@@ -189,12 +169,7 @@ pub fn stragglers(facts: &Facts<'_>, topic: &Topic, bad: &mut Vec<TargetIndex>) 
             open.member(host).is_none() && slow_site(&sites, site, known).is_some()
         });
         bad.retain(|&host| !has(&hosts, host));
-        decisions.push(Decision::new(
-            Rule::Immediate,
-            topic,
-            headline.scope.clone(),
-            hosts,
-        ));
+        decisions.push(Decision::new(Rule::Immediate, topic, headline.scope.clone(), hosts));
     }
     decisions
 }

@@ -58,9 +58,7 @@ pub fn shared(facts: &Facts<'_>, topic: &Topic) -> (Vec<Decision>, Vec<TargetInd
     let is_unsettled = match topic.kind {
         IncidentKind::Down => {
             (is_one_cause || first.is_some_and(|host| emergencies::may_be_emergency(facts, host)))
-                && loose
-                    .iter()
-                    .any(|&host| facts.waiting.is_at(host, Phase::Gathering))
+                && loose.iter().any(|&host| facts.waiting.is_at(host, Phase::Gathering))
         }
         _ => loose.len() > 1,
     };
@@ -84,10 +82,7 @@ pub fn shared(facts: &Facts<'_>, topic: &Topic) -> (Vec<Decision>, Vec<TargetInd
 }
 
 fn can_await_verdicts(facts: &Facts<'_>, host: TargetIndex) -> bool {
-    let Some((since, class)) = facts
-        .waiting
-        .waits_since(host)
-        .zip(class_of(facts.fleet, host))
+    let Some((since, class)) = facts.waiting.waits_since(host).zip(class_of(facts.fleet, host))
     else {
         return false;
     };
@@ -109,10 +104,7 @@ fn is_group_in_fine_zone(facts: &Facts<'_>, scope: &IncidentScope) -> bool {
 
 /// Returns the hosts that are silent, or have failed within two intervals of the `first`.
 fn simultaneous(facts: &Facts<'_>, first: TargetIndex, hosts: &[TargetIndex]) -> Vec<TargetIndex> {
-    let (since, window) = (
-        facts.waiting.waits_since(first),
-        2 * interval_of(facts.fleet, first),
-    );
+    let (since, window) = (facts.waiting.waits_since(first), 2 * interval_of(facts.fleet, first));
     let is_near = |&host: &TargetIndex| {
         (facts.waiting.waits_since(host).zip(since))
             .is_none_or(|(host_since, since)| host_since.abs_diff(since) <= window)
@@ -133,11 +125,7 @@ fn is_one_cause(
         class_of(facts.fleet, host).is_some_and(|class| class.incident_after.is_zero())
     };
     let is_beside_outage = || {
-        let mut recent = recent(
-            facts.open,
-            facts.clock,
-            2 * interval_of(facts.fleet, loose[0]),
-        );
+        let mut recent = recent(facts.open, facts.clock, 2 * interval_of(facts.fleet, loose[0]));
         !findings.is_empty()
             || recent
                 .any(|(_, open)| topic.matches(open.headline()) && !open.headline().is_single())
@@ -163,9 +151,7 @@ fn merge_simultaneous(
     if !is_one_cause(facts, topic, &hosts, findings) {
         hosts.clear();
     }
-    let partial = findings
-        .iter()
-        .filter(|finding| is_partial(facts, topic, finding));
+    let partial = findings.iter().filter(|finding| is_partial(facts, topic, finding));
     let sizes: Vec<_> = partial.map(|finding| finding.hosts.len()).collect();
     let min_scopes = topic.service.as_ref().map_or(MIN_PARTIAL_SCOPES, |_| 2);
     if sizes.len() >= min_scopes || 10 * hosts.len() >= sizes.iter().sum() {
@@ -177,11 +163,6 @@ fn merge_simultaneous(
         let domains = facts.domains();
         let scope = domains.narrowest(&hosts, &facts.step.settings.topology);
         let size = domains.size(&domains.extent(&scope));
-        findings.push(FailedScope {
-            scope,
-            hosts,
-            size,
-            elsewhere: [0, domains.hosts - size],
-        });
+        findings.push(FailedScope { scope, hosts, size, elsewhere: [0, domains.hosts - size] });
     }
 }

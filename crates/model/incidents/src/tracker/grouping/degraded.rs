@@ -39,18 +39,14 @@ pub fn decide(facts: &Facts<'_>, topic: &Topic, due: &[TargetIndex]) -> Vec<Deci
         decisions.push(decide(IncidentScope::Other, std::mem::take(&mut lone)));
     }
     by_site::merge(facts, topic, &mut findings);
-    decisions.extend(
-        findings
-            .into_iter()
-            .map(|finding| Decision::of(Rule::Immediate, topic, finding)),
-    );
+    decisions
+        .extend(findings.into_iter().map(|finding| Decision::of(Rule::Immediate, topic, finding)));
     let open = facts.open.iter().filter(|open| {
         let headline = open.headline();
         topic.matches(headline) && !headline.is_single() && open.takes_hosts()
     });
-    let mut open: Vec<_> = open
-        .filter(|open| open.headline().scope != IncidentScope::Other)
-        .collect();
+    let mut open: Vec<_> =
+        open.filter(|open| open.headline().scope != IncidentScope::Other).collect();
     open.sort_by_key(|open| open.headline().total);
     for hosts in machines::split(facts.fleet, topic, &std::mem::take(&mut lone)) {
         let wider = open.iter().find(|open| {

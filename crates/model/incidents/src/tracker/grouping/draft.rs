@@ -25,24 +25,14 @@ use crate::{
 
 /// Returns the headline for the hosts of one owner, without an id.
 pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
-    let Decision {
-        rule,
-        topic,
-        scope,
-        hosts,
-        ..
-    } = decision;
+    let Decision { rule, topic, scope, hosts, .. } = decision;
     let (kind, step, domains) = (topic.kind, facts.step, facts.domains());
     let removed = || decision.removed.iter().map(|(_, host)| host);
-    let measured = step
-        .view
-        .measure(kind, hosts)
-        .filter(|_| *scope != IncidentScope::Other);
+    let measured = step.view.measure(kind, hosts).filter(|_| *scope != IncidentScope::Other);
     let usual = measured.and_then(|measured| measured.severity(scope));
     let usual = usual.unwrap_or(kind.default_severity());
-    let severities = hosts
-        .iter()
-        .map(|&host| step.settings.severity(facts.fleet, host, kind, usual));
+    let severities =
+        hosts.iter().map(|&host| step.settings.severity(facts.fleet, host, kind, usual));
     let severities = severities.chain(removed().map(|host| host.audience.severity));
     let severity = severities.max().unwrap_or(Severity::Info);
     let (pattern, severity) = match (rule, scope) {
@@ -64,11 +54,8 @@ pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
     };
     let count = if total > 1 { count.min(total) } else { count };
     // A dead parent outside the scope would take the scope's own labels away.
-    let mut labels = shared_labels(
-        facts,
-        if inside.is_empty() { hosts } else { &inside },
-        decision,
-    );
+    let mut labels =
+        shared_labels(facts, if inside.is_empty() { hosts } else { &inside }, decision);
     if pattern != Pattern::Outage || !kind.is_outage() {
         // Any host of the scope may join later.
         let shared = domains.shared_labels(&extent);
@@ -80,11 +67,7 @@ pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
         labels.insert("target".to_owned(), id.target.to_string());
     }
     let service = topic.service.as_deref().map(str::to_owned);
-    labels.extend(
-        service
-            .clone()
-            .map(|service| ("service".to_owned(), service)),
-    );
+    labels.extend(service.clone().map(|service| ("service".to_owned(), service)));
     let (cause, mut stated) = match (pattern.ticket(), measured) {
         (Some(ticket), _) => (ticket.to_owned(), IncidentFacts::default()),
         (None, Some(measured)) => {
@@ -98,9 +81,7 @@ pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
     };
     stated.ambiguous = matches!(scope, IncidentScope::Target(id) if facts.fleet.is_ambiguous(&id.group, &id.target));
     let symptoms = hosts.iter().filter_map(|&host| facts.clocks.symptom(host));
-    let times = symptoms
-        .map(|symptom| symptom.since)
-        .chain(removed().map(|host| host.since));
+    let times = symptoms.map(|symptom| symptom.since).chain(removed().map(|host| host.since));
     Headline {
         service,
         total,
@@ -110,13 +91,7 @@ pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
         labels,
         pattern,
         rule: *rule,
-        ..Headline::draft(
-            kind,
-            scope.clone(),
-            severity,
-            times.fold(step.time, u64::min),
-            step.time,
-        )
+        ..Headline::draft(kind, scope.clone(), severity, times.fold(step.time, u64::min), step.time)
     }
 }
 
@@ -142,20 +117,13 @@ fn replaced(facts: &Facts<'_>, decision: &Decision) -> u32 {
     let domains = facts.domains();
     let extent = domains.extent(&decision.scope);
 
-    let unjudged = facts
-        .inventory
-        .unjudged
-        .iter()
-        .filter(|listing| facts.clocks.get(listing.0).is_none());
-    let new = facts
-        .clocks
-        .listings()
-        .chain(unjudged.copied())
-        .filter(|&(host, _, boot)| {
-            !boot.is_zero()
-                && facts.census.standing(host) != Standing::Stale
-                && domains.contains(&extent, host)
-        });
+    let unjudged =
+        facts.inventory.unjudged.iter().filter(|listing| facts.clocks.get(listing.0).is_none());
+    let new = facts.clocks.listings().chain(unjudged.copied()).filter(|&(host, _, boot)| {
+        !boot.is_zero()
+            && facts.census.standing(host) != Standing::Stale
+            && domains.contains(&extent, host)
+    });
     new.take(decision.removed.len()).count() as u32
 }
 
@@ -166,11 +134,7 @@ fn full_cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> (String, In
     let wrong_key = most_have(facts, &decision.hosts, Cause::has_wrong_key);
     let write = |naming: Naming<'_>| {
         let (opening, dead_services) = cause_with_services(facts, decision, total, naming);
-        let explanation = Explanation {
-            opening,
-            dead_services,
-            wrong_key,
-        };
+        let explanation = Explanation { opening, dead_services, wrong_key };
         explanation.write(MAX_NAMES)
     };
     let has_groups = Cell::new(false);
@@ -199,10 +163,7 @@ fn cause_with_services(
     naming: Naming<'_>,
 ) -> (Opening, Vec<String>) {
     let cause = cause(facts, decision, total, naming).unwrap_or(Opening::None);
-    let owed = decision
-        .hosts
-        .iter()
-        .flat_map(|&host| facts.clocks.unannounced_services(host));
+    let owed = decision.hosts.iter().flat_map(|&host| facts.clocks.unannounced_services(host));
     let mut owed: BTreeSet<_> = owed.collect();
     let has_probe = owed.remove(ServiceFault::PROBE);
     // The verdict on a host may begin with a service that had its own page.
@@ -218,20 +179,13 @@ fn cause_with_services(
 
 /// Returns the cause of a host's verdict, without the services that have already paged.
 fn new_cause(facts: &Facts<'_>, host: TargetIndex) -> Option<Cause> {
-    let is_new = |name: &str| {
-        facts
-            .clocks
-            .unannounced_services(host)
-            .any(|owed| owed == name)
-    };
+    let is_new = |name: &str| facts.clocks.unannounced_services(host).any(|owed| owed == name);
     Some(facts.step.view.cause(host)?.with_only(&is_new))
 }
 
 /// Returns whether most of these hosts are down only because their replies are too slow.
 fn reply_too_late(facts: &Facts<'_>, hosts: &[TargetIndex]) -> bool {
-    most_have(facts, hosts, |cause| {
-        matches!(cause, Cause::RepliesOverdue(_))
-    })
+    most_have(facts, hosts, |cause| matches!(cause, Cause::RepliesOverdue(_)))
 }
 
 /// Returns whether the causes of most of these hosts pass a test.
@@ -276,10 +230,9 @@ fn cause(
             Opening::Verdict(cause.filter(|_| is_telling)?)
         }
         (_, Rule::NoneUp, _) => Opening::NoneUp,
-        _ if !decision.removed.is_empty() => Opening::RemovedNames(
-            names(facts, decision, naming),
-            decision.removed.len() as u32,
-        ),
+        _ if !decision.removed.is_empty() => {
+            Opening::RemovedNames(names(facts, decision, naming), decision.removed.len() as u32)
+        }
         _ if topic.kind == IncidentKind::Down
             && !is_overdue
             && (hosts.iter()).all(|&host| facts.clocks.history(host).is_new()) =>
@@ -307,41 +260,26 @@ fn names(facts: &Facts<'_>, decision: &Decision, naming: Naming<'_>) -> String {
     /// Hosts that fail together get their verdicts within this time, and stay in the listed order.
     const TOGETHER: Duration = Duration::from_secs(10);
     let fleet = facts.fleet;
-    let mut targets: Vec<_> = decision
-        .hosts
-        .iter()
-        .filter_map(|&host| Some((host, fleet.target(host)?)))
-        .collect();
+    let mut targets: Vec<_> =
+        decision.hosts.iter().filter_map(|&host| Some((host, fleet.target(host)?))).collect();
     let rank = |host, target| {
         let class = fleet.class_of(target);
         // The host that stayed down must not be lost among those that are rebooting.
         let wait = class.incident_after + class.incident_backoff;
-        let end = facts
-            .clocks
-            .get(host)
-            .and_then(|state| state.clock().reaches(wait));
+        let end = facts.clocks.get(host).and_then(|state| state.clock().reaches(wait));
         let is_news = facts.waiting.get(host).is_some();
         // The clock of a host that is only silent is about to start.
         (Reverse(is_news), end.unwrap_or(facts.clock + wait))
     };
-    let first = targets
-        .iter()
-        .map(|&(host, target)| rank(host, target))
-        .min();
+    let first = targets.iter().map(|&(host, target)| rank(host, target)).min();
     let (_, first_end) = first.unwrap_or_default();
     targets.sort_by_cached_key(|&(host, target)| {
         let (news, end) = rank(host, target);
-        (
-            news,
-            end.saturating_sub(first_end).as_secs() / TOGETHER.as_secs(),
-        )
+        (news, end.saturating_sub(first_end).as_secs() / TOGETHER.as_secs())
     });
     let name = |at: usize| match targets.get(at) {
         Some((_, target)) => naming(fleet.id_of(target)),
         None => naming(decision.removed[at - targets.len()].1.id.clone()),
     };
-    text::names(
-        (0..targets.len() + decision.removed.len()).map(name),
-        MAX_NAMES,
-    )
+    text::names((0..targets.len() + decision.removed.len()).map(name), MAX_NAMES)
 }

@@ -38,9 +38,7 @@ fn earlier_parts(facts: &Facts<'_>, headline: &Headline) -> Vec<Reference> {
     let is_part = |open: &&OpenIncident| {
         let earlier = open.headline();
         let is_inside = || {
-            let inside = open
-                .affected()
-                .filter(|&host| domains.contains(&extent, host));
+            let inside = open.affected().filter(|&host| domains.contains(&extent, host));
             2 * inside.count() > open.affected().count()
         };
         headline.absorbs.contains(&earlier.id)

@@ -53,11 +53,7 @@ impl Latecomers {
         });
         let mut recent: Vec<_> = recent.map(|(at, _)| at).collect();
         recent.sort_by_key(|&at| facts.open[at].headline().width());
-        Self {
-            incidents: recent,
-            hosts,
-            machines,
-        }
+        Self { incidents: recent, hosts, machines }
     }
 
     /// Returns the hosts that belong to the incident at this position, and still wait.
@@ -68,24 +64,15 @@ impl Latecomers {
                 .affected()
                 .next()
                 .map(|host| machines::key(facts.fleet, &Topic::of(headline), host));
-            let first = self
-                .machines
-                .partition_point(|entry| Some(entry.0) < machine);
-            let same = self.machines[first..]
-                .iter()
-                .take_while(|entry| Some(entry.0) == machine);
+            let first = self.machines.partition_point(|entry| Some(entry.0) < machine);
+            let same = self.machines[first..].iter().take_while(|entry| Some(entry.0) == machine);
             same.map(|entry| entry.1).collect()
         } else {
             scopes::within(facts, headline, &self.hosts)
         };
         members
             .retain(|&host| belongs_to(facts, open, host) && facts.known.reaches(headline, host));
-        let named: BTreeSet<_> = open
-            .services
-            .values()
-            .flatten()
-            .map(String::as_str)
-            .collect();
+        let named: BTreeSet<_> = open.services.values().flatten().map(String::as_str).collect();
         if !named.is_empty() && !named.contains(ServiceFault::PROBE) {
             members.retain(|&host| {
                 facts
@@ -100,20 +87,13 @@ impl Latecomers {
 
 fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool {
     let headline = open.headline();
-    let Some(candidate) = facts
-        .waiting
-        .get(host)
-        .filter(|_| open.member(host).is_none())
-    else {
+    let Some(candidate) = facts.waiting.get(host).filter(|_| open.member(host).is_none()) else {
         return false;
     };
     // A firewall that rejects probes sends too few errors for all hosts behind it.
     let is_rejected = (headline.kind, candidate.topic.kind)
         == (IncidentKind::Down, IncidentKind::Zombie)
-        && facts
-            .clocks
-            .unannounced_services(host)
-            .any(|service| service == ServiceFault::PROBE);
+        && facts.clocks.unannounced_services(host).any(|service| service == ServiceFault::PROBE);
     // In a mass failure, most hosts end here, before anything else of them is read.
     if !candidate.topic.matches(headline) && !is_rejected {
         return false;
@@ -195,10 +175,7 @@ pub fn is_undated(facts: &Facts<'_>, host: TargetIndex) -> bool {
     facts.clocks.get(host).is_some_and(|state| {
         state.history.past == Past::Unknown || state.failed.is_some_and(|failed| failed <= watching)
     }) && !facts.step.view.is_unannounced_elsewhere(host)
-        && facts
-            .waiting
-            .get(host)
-            .is_none_or(|candidate| !candidate.is_owed)
+        && facts.waiting.get(host).is_none_or(|candidate| !candidate.is_owed)
 }
 
 /// Returns for how long after a page the verdict on a host of its outage can arrive.
@@ -212,10 +189,7 @@ fn verdict_window(facts: &Facts<'_>, host: TargetIndex) -> Duration {
 /// of its alert. Their hosts have joined it, so rule 3 no longer counts these.
 pub fn late_parents(facts: &Facts<'_>, hosts: &[TargetIndex]) -> Vec<Decision> {
     let is_late = |&&host: &&TargetIndex| {
-        facts
-            .waiting
-            .get(host)
-            .is_some_and(|candidate| candidate.topic == Topic::DOWN)
+        facts.waiting.get(host).is_some_and(|candidate| candidate.topic == Topic::DOWN)
             && facts.domains().as_parent(host).is_some()
             && recent(facts.open, facts.clock, verdict_window(facts, host)).any(|(_, open)| {
                 let page = open.headline();

@@ -18,11 +18,9 @@ const MAX_STANDING: usize = 3_000;
 pub fn has_room(step: &Step<'_>, open: &[OpenIncident], clock: Clock, is_single: bool) -> bool {
     let most = step.settings.max_open;
     let reserve = if is_single { most / 10 } else { 0 };
-    let recent = recent(open, clock, BURST)
-        .map(|(_, open)| open.headline())
-        .filter(|headline| {
-            headline.scope != IncidentScope::Other
-                && Duration::from_millis(headline.opened.abs_diff(step.time)) < BURST
-        });
+    let recent = recent(open, clock, BURST).map(|(_, open)| open.headline()).filter(|headline| {
+        headline.scope != IncidentScope::Other
+            && Duration::from_millis(headline.opened.abs_diff(step.time)) < BURST
+    });
     recent.count() + reserve < most && open.len() < MAX_STANDING + if is_single { 0 } else { most }
 }

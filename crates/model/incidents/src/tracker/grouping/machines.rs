@@ -26,10 +26,7 @@ pub fn key(fleet: &Fleet, topic: &Topic, host: TargetIndex) -> Machine {
 pub fn split(fleet: &Fleet, topic: &Topic, hosts: &[TargetIndex]) -> Vec<Vec<TargetIndex>> {
     let mut machines: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for &host in hosts {
-        machines
-            .entry(key(fleet, topic, host))
-            .or_default()
-            .push(host);
+        machines.entry(key(fleet, topic, host)).or_default().push(host);
     }
     let mut machines: Vec<_> = machines.into_values().collect();
     machines.sort_unstable();

@@ -33,20 +33,14 @@ pub fn at_deadline(
     if due.is_empty() {
         return Vec::new();
     }
-    let (fleet, searched) = (
-        facts.fleet,
-        rules::unannounced(facts, topic, Phase::Searched),
-    );
+    let (fleet, searched) = (facts.fleet, rules::unannounced(facts, topic, Phase::Searched));
     let spreading = facts.spreading();
     let (mut zones, mut groups) = (BTreeMap::new(), BTreeMap::new());
     for (&host, &rule) in due {
         if let Some(wider) = emergencies::wider_zone(facts, host, &spreading) {
             zones.entry(wider).or_insert_with(Vec::new).push(host);
         } else if rule == Rule::Backoff {
-            groups
-                .entry(group_of(fleet, host))
-                .or_insert_with(Vec::new)
-                .push(host);
+            groups.entry(group_of(fleet, host)).or_insert_with(Vec::new).push(host);
         }
     }
     let all = rules::unannounced(facts, topic, Phase::Gathering);
@@ -64,20 +58,14 @@ pub fn at_deadline(
 
     let mut by_group: HashMap<_, Vec<_>> = HashMap::default();
     for &host in &all {
-        by_group
-            .entry(group_of(fleet, host))
-            .or_default()
-            .push(host);
+        by_group.entry(group_of(fleet, host)).or_default().push(host);
     }
     let in_group = |group| by_group.get(group).map_or(&[][..], Vec::as_slice);
     for mut finding in scopes::find(facts, topic, &searched).0 {
         let group = group_of(fleet, finding.hosts[0]);
         let is_part_of_backoff = finding.hosts.len() < in_group(group).len()
             && groups.contains_key(group)
-            && finding
-                .hosts
-                .iter()
-                .all(|&host| group_of(fleet, host) == group);
+            && finding.hosts.iter().all(|&host| group_of(fleet, host) == group);
         // The others come along by rule 4, unless they would notify somebody else too early.
         let is_due = |host: &TargetIndex| due.contains_key(host);
         let mut audiences: Vec<_> = finding
@@ -87,9 +75,7 @@ pub fn at_deadline(
             .map(|&host| facts.known.audience(host))
             .collect();
         audiences.dedup();
-        finding
-            .hosts
-            .retain(|&host| audiences.contains(&facts.known.audience(host)));
+        finding.hosts.retain(|&host| audiences.contains(&facts.known.audience(host)));
         if !is_part_of_backoff && let Some(host) = finding.hosts.iter().find(|host| is_due(host)) {
             decisions.push(Decision::of(due[host], topic, finding));
         }
@@ -133,10 +119,7 @@ fn shares_deadline(facts: &Facts<'_>, machine: &[TargetIndex], group: &[TargetIn
         other != host
             && facts.waiting.is_at(other, Phase::Searched)
             && facts.known.audience(other) == facts.known.audience(host)
-            && facts
-                .deadlines
-                .deadline(facts.known, other)
-                .is_some_and(|(due, _)| due <= soon)
+            && facts.deadlines.deadline(facts.known, other).is_some_and(|(due, _)| due <= soon)
     };
     machine.len() == 1
         && class_of(fleet, host).is_some_and(|class| !class.incident_after.is_zero())
@@ -149,12 +132,7 @@ pub fn narrower(facts: &Facts<'_>, topic: &Topic, hosts: &[TargetIndex]) -> Vec<
         return Vec::new();
     }
     let (findings, lone) = scopes::find(facts, topic, hosts);
-    let rest = Decision::new(
-        Rule::StillDown,
-        topic,
-        scopes::of_all(facts, topic, &lone),
-        lone,
-    );
+    let rest = Decision::new(Rule::StillDown, topic, scopes::of_all(facts, topic, &lone), lone);
     let findings = findings.into_iter();
     let findings = findings.map(|finding| Decision::of(Rule::StillDown, topic, finding));
     findings.chain([rest]).collect()

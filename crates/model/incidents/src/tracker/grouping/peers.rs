@@ -36,15 +36,10 @@ pub fn missing_members(
     open: Option<&OpenIncident>,
     by_address: &ByAddress,
 ) -> Option<Missing> {
-    let mut missing = Missing {
-        sources: facts.step.view.members_elsewhere(&headline.id),
-        ..Missing::default()
-    };
+    let mut missing =
+        Missing { sources: facts.step.view.members_elsewhere(&headline.id), ..Missing::default() };
     missing.sources.retain(|theirs| match open {
-        Some(open) => open
-            .shared
-            .as_ref()
-            .is_none_or(|shared| shared.affected != theirs.affected),
+        Some(open) => open.shared.as_ref().is_none_or(|shared| shared.affected != theirs.affected),
         // The page would have a wrong count, so it is left to the monitors that list the hosts.
         None => !theirs.is_truncated,
     });
@@ -59,9 +54,7 @@ pub fn missing_members(
         .filter(|(_, member)| member.0 != ELASTIC_HOSTS)
     {
         if let Some(host) = facts.fleet.find_key(key) {
-            missing
-                .listed
-                .extend(awaits(facts, headline, host).then_some(host));
+            missing.listed.extend(awaits(facts, headline, host).then_some(host));
         } else if let Some(hosts) =
             address.and_then(|ip| by_address.get_or_init(|| unwell_by_address(facts)).get(&ip))
         {
@@ -71,9 +64,7 @@ pub fn missing_members(
                     && facts.known.reaches(headline, host)
             };
             missing.listed.extend(
-                hosts
-                    .iter()
-                    .filter(|&&host| awaits(facts, headline, host) || is_unjudged(host)),
+                hosts.iter().filter(|&&host| awaits(facts, headline, host) || is_unjudged(host)),
             );
             missing.replaced.extend(
                 open.is_some_and(|open| {
@@ -93,25 +84,17 @@ pub fn missing_members(
     let mut lacks_group = false;
     if let Some(open) = open {
         missing.listed.retain(|&host| open.member(host).is_none());
-        missing
-            .unlisted
-            .retain(|&key| !open.members.contains_key(&MemberId::Key(key)));
+        missing.unlisted.retain(|&key| !open.members.contains_key(&MemberId::Key(key)));
         let twins = possible_twins(facts, open, &missing);
         // Rules select by group, and a twin may be another host after all.
         let mut groups = missing.sources.iter().flat_map(|theirs| &theirs.groups);
         lacks_group = twins > 0 && groups.any(|group| !open.incident.groups.contains(group));
-        missing
-            .unlisted
-            .truncate(missing.unlisted.len().saturating_sub(twins));
+        missing.unlisted.truncate(missing.unlisted.len().saturating_sub(twins));
         let unnamed = open
             .members
             .range(MemberId::Key(0)..)
             .filter(|(_, member)| member.is_affected && !named.contains(&member.key));
-        missing.replaced.extend(
-            unnamed
-                .map(|(_, member)| member.key)
-                .take(missing.unlisted.len()),
-        );
+        missing.replaced.extend(unnamed.map(|(_, member)| member.key).take(missing.unlisted.len()));
     }
     sort(&mut missing.listed);
     let changes = missing.listed.len() + missing.unlisted.len() + missing.replaced.len();
@@ -120,11 +103,8 @@ pub fn missing_members(
 
 fn unwell_by_address(facts: &Facts<'_>) -> HashMap<IpAddr, Vec<TargetIndex>> {
     let mut wanted = HashSet::default();
-    for theirs in facts
-        .step
-        .peers
-        .iter()
-        .flat_map(|peer| facts.step.view.members_elsewhere(&peer.id))
+    for theirs in
+        facts.step.peers.iter().flat_map(|peer| facts.step.view.members_elsewhere(&peer.id))
     {
         wanted.extend(theirs.affected.iter().filter_map(|member| member.1));
     }

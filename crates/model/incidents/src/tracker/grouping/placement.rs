@@ -24,16 +24,10 @@ pub fn admit(facts: &Facts<'_>, mut decision: Decision) -> (Decision, bool) {
     let has_room = limit::has_room(facts.step, facts.open, facts.clock, decision.is_single());
     // One overflow must take all such hosts, or each further domain would page.
     if decision.rule.counts_removed() && decision.topic.kind != IncidentKind::Unwatched {
-        let scope = if has_room {
-            &decision.scope
-        } else {
-            &IncidentScope::Other
-        };
+        let scope = if has_room { &decision.scope } else { &IncidentScope::Other };
         decision.removed = scopes::removed_in(facts, scope);
         if !has_room && decision.rule == Rule::HalfUnanswered && decision.topic == Topic::DOWN {
-            decision
-                .hosts
-                .extend(rules::unanswered(facts, &Topic::DOWN));
+            decision.hosts.extend(rules::unanswered(facts, &Topic::DOWN));
             sort(&mut decision.hosts);
         }
     }
@@ -59,12 +53,7 @@ pub fn by_owner(facts: &Facts<'_>, decision: &Decision) -> Vec<Decision> {
         removed,
         groups,
         elsewhere: decision.elsewhere,
-        ..Decision::new(
-            decision.rule,
-            &decision.topic,
-            decision.scope.clone(),
-            hosts,
-        )
+        ..Decision::new(decision.rule, &decision.topic, decision.scope.clone(), hosts)
     };
     by_owner.into_values().map(part).collect()
 }
@@ -116,13 +105,10 @@ pub fn place(
                 earlier.scope == IncidentScope::Other && earlier.severity == draft.severity
             });
             let previous = previous.map(|at| &facts.open[at]);
-            part.hosts
-                .extend(previous.into_iter().flat_map(OpenIncident::affected));
+            part.hosts.extend(previous.into_iter().flat_map(OpenIncident::affected));
             sort(&mut part.hosts);
             draft = draft::headline(facts, &part);
-            draft
-                .absorbs
-                .extend(previous.map(|open| open.headline().id.clone()));
+            draft.absorbs.extend(previous.map(|open| open.headline().id.clone()));
         }
         total::add(facts, &mut draft, &part, whole);
     }
@@ -164,9 +150,6 @@ fn standing_incident(facts: &Facts<'_>, draft: &Headline) -> Option<usize> {
     }
     same_scope(facts, draft, |headline| {
         headline.severity >= draft.severity
-            && headline
-                .labels
-                .iter()
-                .all(|(name, value)| draft.labels.get(name) == Some(value))
+            && headline.labels.iter().all(|(name, value)| draft.labels.get(name) == Some(value))
     })
 }

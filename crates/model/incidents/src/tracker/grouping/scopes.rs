@@ -71,14 +71,12 @@ pub fn find(
         explained.extend(as_bad.flat_map(OpenIncident::affected));
     }
     let (mut findings, mut lone) = ask(&explained);
-    let machines = findings.extract_if(.., |finding| {
-        machines::is_one(facts.fleet, topic, &finding.hosts)
-    });
+    let machines =
+        findings.extract_if(.., |finding| machines::is_one(facts.fleet, topic, &finding.hosts));
     lone.extend(machines.flat_map(|finding| finding.hosts));
     sort(&mut lone);
-    for finding in findings
-        .iter_mut()
-        .filter(|finding| is_misnamed(facts, &finding.scope, &finding.hosts))
+    for finding in
+        findings.iter_mut().filter(|finding| is_misnamed(facts, &finding.scope, &finding.hosts))
     {
         finding.scope = domains.narrowest(&finding.hosts, &facts.step.settings.topology);
     }
@@ -90,9 +88,7 @@ pub fn of_all(facts: &Facts<'_>, topic: &Topic, hosts: &[TargetIndex]) -> Incide
     match &find(facts, topic, hosts).0[..] {
         [only] if only.hosts.len() == hosts.len() => only.scope.clone(),
         _ if machines::is_one(facts.fleet, topic, hosts) => machines::scope(facts.fleet, hosts),
-        _ => facts
-            .domains()
-            .narrowest(hosts, &facts.step.settings.topology),
+        _ => facts.domains().narrowest(hosts, &facts.step.settings.topology),
     }
 }
 
@@ -152,14 +148,10 @@ pub fn is_misnamed(facts: &Facts<'_>, scope: &IncidentScope, hosts: &[TargetInde
             .zip(behind.get(&parent))
             .is_some_and(|(domain, hosts)| 2 * hosts > domains.all[domain].size)
     };
-    let mut outside = hosts
-        .iter()
-        .filter(|&&host| !domains.contains(&extent, host));
+    let mut outside = hosts.iter().filter(|&&host| !domains.contains(&extent, host));
     outside.any(|&host| {
         labels.iter().any(|(name, value)| {
-            let actual = fleet
-                .target(host)
-                .and_then(|target| fleet.label_of(target, name));
+            let actual = fleet.target(host).and_then(|target| fleet.label_of(target, name));
             actual.is_some_and(|actual| actual != value) && (name != "group" || !is_cause(host))
         })
     })

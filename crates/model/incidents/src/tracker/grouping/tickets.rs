@@ -21,9 +21,7 @@ pub fn unanswered_scopes(facts: &Facts<'_>, hosts: &[TargetIndex]) -> Vec<Decisi
     let findings = scopes::find(facts, &Topic::DOWN, hosts).0.into_iter();
     let findings =
         findings.filter(|finding| is_emergency(finding.hosts.len() as u32, finding.size));
-    findings
-        .map(|finding| Decision::of(Rule::HalfUnanswered, &Topic::DOWN, finding))
-        .collect()
+    findings.map(|finding| Decision::of(Rule::HalfUnanswered, &Topic::DOWN, finding)).collect()
 }
 
 /// A few new hosts in the configuration file alert by name, and all others share a ticket.
@@ -42,9 +40,7 @@ pub fn never_answered(facts: &Facts<'_>, mut stale: Vec<TargetIndex>) -> Vec<Dec
     } else {
         stale.retain(|&host| !has(&written, host));
     }
-    let typos = typos
-        .into_iter()
-        .map(|hosts| decide(machines::scope(facts.fleet, &hosts), hosts));
+    let typos = typos.into_iter().map(|hosts| decide(machines::scope(facts.fleet, &hosts), hosts));
     typos.chain([decide(IncidentScope::Fleet, stale)]).collect()
 }
 

@@ -43,10 +43,8 @@ pub fn add(facts: &Facts<'_>, draft: &mut Headline, part: &Decision, whole: &Dec
             && draft.total > 0
             && (removed > 0 || whole.hosts.iter().any(|&host| !has(&part.hosts, host)))
         {
-            draft.facts.owner = Some(Owner {
-                label: label.clone(),
-                value: draft.labels.get(label).cloned(),
-            });
+            draft.facts.owner =
+                Some(Owner { label: label.clone(), value: draft.labels.get(label).cloned() });
         }
         draft.add_total(draft.down, total);
     }

@@ -19,15 +19,11 @@ use crate::{
 pub fn place(facts: &Facts<'_>, mut part: Decision, whole: &Decision) -> (Placement, Decision) {
     part.scope = IncidentScope::Fleet;
     if part.rule != Rule::NeverAnswered {
-        let mut others = facts.waiting.select(&part.topic, |other| {
-            matches!(other.need, Need::Failure | Need::Orphan)
-        });
+        let mut others = facts
+            .waiting
+            .select(&part.topic, |other| matches!(other.need, Need::Failure | Need::Orphan));
         others.retain(|&host| facts.known.history(host).boot <= facts.now);
-        part.hosts.extend(scopes::within(
-            facts,
-            &draft::headline(facts, &part),
-            &others,
-        ));
+        part.hosts.extend(scopes::within(facts, &draft::headline(facts, &part), &others));
         sort(&mut part.hosts);
     }
     let mut draft = draft::headline(facts, &part);
@@ -47,11 +43,7 @@ pub fn place(facts: &Facts<'_>, mut part: Decision, whole: &Decision) -> (Placem
     if let Some(offer) = facts.offers.iter().position(is_same_ticket) {
         return (Placement::Adopt(offer, Pattern::NeverAnswered), part);
     }
-    let known = facts
-        .open
-        .iter()
-        .map(OpenIncident::headline)
-        .chain(facts.offers);
+    let known = facts.open.iter().map(OpenIncident::headline).chain(facts.offers);
     let ids = std::iter::once(cause.clone())
         .chain((2..u32::MAX).map(|number| format!("{cause}/{number}")));
     draft.scope = ids

@@ -31,39 +31,30 @@ const MAX_SEPARATE: usize = 3;
 /// Many groups share a page if they lack hosts in the same way. By rule 4, the due groups take
 /// the others along, unless those would notify somebody else too early.
 pub fn decide(facts: &Facts<'_>, short: &[&Shortage]) -> Vec<Decision> {
-    let mut listed: HashMap<_, _> = short
-        .iter()
-        .map(|shortage| (Some(shortage.domain), Vec::new()))
-        .collect();
+    let mut listed: HashMap<_, _> =
+        short.iter().map(|shortage| (Some(shortage.domain), Vec::new())).collect();
     for (host, _) in facts.fleet.iter().take_while(|_| !short.is_empty()) {
-        listed
-            .entry(facts.census.group_of(host))
-            .and_modify(|hosts| hosts.push(host));
+        listed.entry(facts.census.group_of(host)).and_modify(|hosts| hosts.push(host));
     }
     let failures = LazyCell::new(|| facts.inventory.records.last_failures(facts.now));
     let (mut pages, mut notified) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
     for shortage in short {
         let hosts = &listed[&Some(shortage.domain)];
         let has_left_healthy = has_left_healthy(facts, shortage, hosts, &failures);
-        let (lack, recipients) = (
-            shortages::lack(&[shortage], has_left_healthy),
-            recipients(facts, shortage, hosts),
-        );
+        let (lack, recipients) =
+            (shortages::lack(&[shortage], has_left_healthy), recipients(facts, shortage, hosts));
         let audience = |to: &Recipient| (lack, to.severity, to.owner.clone());
         if shortage.is_due(facts.now)
             || recipients.iter().all(|to| notified.contains(&audience(to)))
         {
             for recipient in recipients {
                 notified.insert(audience(&recipient));
-                pages
-                    .entry((lack, recipient.severity))
-                    .or_default()
-                    .push(ShortGroup {
-                        key: shortage.key,
-                        name: shortage.group.name.clone(),
-                        recipient,
-                        has_left_healthy,
-                    });
+                pages.entry((lack, recipient.severity)).or_default().push(ShortGroup {
+                    key: shortage.key,
+                    name: shortage.group.name.clone(),
+                    recipient,
+                    has_left_healthy,
+                });
             }
         }
     }
@@ -84,21 +75,13 @@ fn divide(facts: &Facts<'_>, groups: Vec<ShortGroup>) -> Vec<Vec<ShortGroup>> {
     }
     let mut by_owner = BTreeMap::<_, BTreeSet<_>>::new();
     for group in &groups {
-        by_owner
-            .entry(group.recipient.owner.clone())
-            .or_default()
-            .insert(group.key);
+        by_owner.entry(group.recipient.owner.clone()).or_default().insert(group.key);
     }
-    let (shared, mut separate): (Vec<_>, Vec<_>) = groups
-        .into_iter()
-        .partition(|group| by_owner[&group.recipient.owner].len() > MAX_SEPARATE);
+    let (shared, mut separate): (Vec<_>, Vec<_>) =
+        groups.into_iter().partition(|group| by_owner[&group.recipient.owner].len() > MAX_SEPARATE);
     separate.retain(|group| facts.groups.short[&group.key].is_due(facts.now));
-    let pages = separate
-        .chunk_by(|one, other| one.key == other.key)
-        .map(<[_]>::to_vec);
-    pages
-        .chain((!shared.is_empty()).then_some(shared))
-        .collect()
+    let pages = separate.chunk_by(|one, other| one.key == other.key).map(<[_]>::to_vec);
+    pages.chain((!shared.is_empty()).then_some(shared)).collect()
 }
 
 /// Returns whether the hosts of a group all left healthy. Discovery may drop the hosts of one
@@ -112,21 +95,15 @@ fn has_left_healthy(
     let name = &*shortage.group.name;
     let began = facts.groups.times.get(name).and_then(Downtime::since);
     // New hosts may have been listed just before the page.
-    listed
-        .iter()
-        .all(|&host| facts.known.history(host).is_new())
+    listed.iter().all(|&host| facts.known.history(host).is_new())
         && !shortages::should_have_hosts_up(facts, shortage)
-        && failures
-            .get(&shortage.key)
-            .is_none_or(|&left| Some(left + NONE_UP) < began)
+        && failures.get(&shortage.key).is_none_or(|&left| Some(left + NONE_UP) < began)
 }
 
 fn recipients(facts: &Facts<'_>, shortage: &Shortage, listed: &[TargetIndex]) -> Vec<Recipient> {
     let (group, settings) = (&shortage.group, facts.step.settings);
     let memory = facts.groups.memories.get(&*group.name);
-    let mut all = memory
-        .map(|memory| memory.recipients.clone())
-        .unwrap_or_default();
+    let mut all = memory.map(|memory| memory.recipients.clone()).unwrap_or_default();
     for &host in listed {
         groups::add_recipient(facts.known, &mut all, host);
     }
@@ -139,10 +116,8 @@ fn recipients(facts: &Facts<'_>, shortage: &Shortage, listed: &[TargetIndex]) ->
     }
     for recipient in &mut all {
         recipient.labels.extend(shortage.labels.clone());
-        recipient.owner = settings
-            .owner_label
-            .as_ref()
-            .and_then(|name| recipient.labels.get(name).cloned());
+        recipient.owner =
+            settings.owner_label.as_ref().and_then(|name| recipient.labels.get(name).cloned());
     }
     all
 }
@@ -178,25 +153,16 @@ pub fn place(facts: &Facts<'_>, mut decision: Decision, has_room: bool) -> (Plac
         }
     }
     let has_any = |open: &&OpenIncident| {
-        decision
-            .groups
-            .iter()
-            .any(|group| open.members.contains_key(&MemberId::Key(group.key)))
+        decision.groups.iter().any(|group| open.members.contains_key(&MemberId::Key(group.key)))
     };
     let mut draft = headline(facts, &decision.groups, has_room);
-    draft.absorbs = earlier
-        .filter(has_any)
-        .map(|open| open.headline().id.clone())
-        .collect();
+    draft.absorbs = earlier.filter(has_any).map(|open| open.headline().id.clone()).collect();
     (Placement::Open(draft.into()), decision)
 }
 
 fn headline(facts: &Facts<'_>, groups: &[ShortGroup], has_room: bool) -> Headline {
     let (first, time) = (&groups[0], facts.step.time);
-    let mut short: Vec<_> = groups
-        .iter()
-        .map(|group| &facts.groups.short[&group.key])
-        .collect();
+    let mut short: Vec<_> = groups.iter().map(|group| &facts.groups.short[&group.key]).collect();
     short.sort_by_key(|shortage| shortage.domain);
     short.dedup_by_key(|shortage| shortage.domain);
     let is_lone = has_room && short.len() == 1;
@@ -205,10 +171,8 @@ fn headline(facts: &Facts<'_>, groups: &[ShortGroup], has_room: bool) -> Headlin
     for ShortGroup { recipient, .. } in groups {
         labels.retain(|name, value| recipient.labels.get(name) == Some(value));
     }
-    let since = groups
-        .iter()
-        .map(|group| facts.groups.since(&group.name))
-        .filter(|&since| since > 0);
+    let since =
+        groups.iter().map(|group| facts.groups.since(&group.name)).filter(|&since| since > 0);
     let is_elastic = short.iter().all(|shortage| shortage.group.min_up.is_some());
     Headline {
         cause: shortages::describe(facts.census, &short, is_lone, first.has_left_healthy),
@@ -217,17 +181,7 @@ fn headline(facts: &Facts<'_>, groups: &[ShortGroup], has_room: bool) -> Headlin
             ..IncidentFacts::default()
         },
         labels,
-        rule: if is_elastic {
-            Rule::MinUp
-        } else {
-            Rule::NoneUp
-        },
-        ..Headline::draft(
-            IncidentKind::Down,
-            scope,
-            severity,
-            since.fold(time, u64::min),
-            time,
-        )
+        rule: if is_elastic { Rule::MinUp } else { Rule::NoneUp },
+        ..Headline::draft(IncidentKind::Down, scope, severity, since.fold(time, u64::min), time)
     }
 }

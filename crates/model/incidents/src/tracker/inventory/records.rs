@@ -59,12 +59,7 @@ impl HostRecord {
         let [name, address] = self.marks.unwrap_or([implied; 2]);
         Entry {
             key,
-            marks: Marks {
-                exact,
-                endpoint,
-                name,
-                address,
-            },
+            marks: Marks { exact, endpoint, name, address },
             left: self.left.unwrap_or_default().as_secs() as u32,
             is_down: self.history.downtime.since().is_some(),
             has_answered: self.history.past == Past::Answered,
@@ -92,8 +87,7 @@ impl FromIterator<(u64, HostRecord)> for Departures {
         let mut all = Self::default();
         for (key, record) in hosts {
             all.entries.push(record.entry(key));
-            all.records
-                .extend((!record.is_empty()).then_some((key, record)));
+            all.records.extend((!record.is_empty()).then_some((key, record)));
         }
         all
     }
@@ -125,10 +119,7 @@ impl Records {
 
     /// Lets new hosts take the place of removed ones, the oldest first. `new` counts them by group.
     pub fn replace(&mut self, mut new: HashMap<&str, usize>) {
-        let removed = self
-            .0
-            .values_mut()
-            .filter(|record| record.removed.is_some());
+        let removed = self.0.values_mut().filter(|record| record.removed.is_some());
         let mut removed: Vec<_> = removed.collect();
         removed.sort_by_key(|record| record.left);
         for record in removed {
@@ -165,9 +156,7 @@ impl Records {
                     || record.is_announced && (age < RETENTION || is_short(record.group)))
         });
         let removed = self.0.values().filter(|record| record.removed.is_some());
-        removed
-            .filter_map(|record| Some(record.left? + MEMORY))
-            .min()
+        removed.filter_map(|record| Some(record.left? + MEMORY)).min()
     }
 }
 
@@ -175,27 +164,16 @@ impl Records {
 fn omitted_marks_are_restored_unless_an_older_release_saved_them() {
     use heartprobe_fleet::Name;
 
-    let marks = |json: &str| {
-        serde_json::from_str::<HostRecord>(json)
-            .unwrap()
-            .entry(1)
-            .marks
-    };
+    let marks = |json: &str| serde_json::from_str::<HostRecord>(json).unwrap().entry(1).marks;
     for name in [Name::Address, Name::Given("db-1".into())] {
         for address in ["192.0.2.1:4862", "192.0.2.1:80", ""] {
-            let target = Target {
-                name: name.clone(),
-                address: address.parse().ok(),
-                ..Target::default()
-            };
+            let target =
+                Target { name: name.clone(), address: address.parse().ok(), ..Target::default() };
             let json = serde_json::to_string(&HostRecord::of(&target, 7)).unwrap();
             assert_eq!(marks(&json), Marks::of(&target), "{json}");
         }
     }
-    let unnamed = Target {
-        address: "192.0.2.1:4862".parse().ok(),
-        ..Target::default()
-    };
+    let unnamed = Target { address: "192.0.2.1:4862".parse().ok(), ..Target::default() };
     assert_eq!(HostRecord::of(&unnamed, 7).marks, None);
     let older = marks(r#"{"aliases": [2, 3]}"#);
     assert_eq!((older.endpoint, older.name, older.address), (3, 0, 0));

@@ -26,9 +26,7 @@ const SAMPLE: usize = 100;
 const GRACE: Duration = Duration::from_secs(4);
 
 pub fn update(step: &Step<'_>, ledger: &mut Ledger, clocks: &Clocks) {
-    let Times {
-        clock, watching, ..
-    } = ledger.times();
+    let Times { clock, watching, .. } = ledger.times();
     if step.view.fleet().services.is_empty() {
         return;
     }

@@ -77,11 +77,7 @@ fn date_end(step: &Step<'_>, open: &mut OpenIncident) {
     let kind = incident.headline.kind;
     let hosts: Vec<_> = if kind == IncidentKind::Loss {
         // The last few hosts have too few pings to show when the loss ended.
-        incident
-            .members
-            .iter()
-            .filter_map(|id| fleet.find(id))
-            .collect()
+        incident.members.iter().filter_map(|id| fleet.find(id)).collect()
     } else {
         let affected = open.members.values().filter(|member| member.is_affected);
         let affected: HashSet<_> = affected.map(|member| member.key).collect();

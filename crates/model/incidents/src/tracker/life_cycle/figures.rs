@@ -82,10 +82,7 @@ fn measured_members(step: &Step<'_>, open: &OpenIncident) -> Vec<TargetIndex> {
     }
     if open.headline().kind == IncidentKind::Loss {
         let lossy = step.view.lossy_scopes().iter().filter_map(|scope| {
-            let members = open
-                .among(scope)
-                .into_iter()
-                .filter(|entry| entry.1 == Claim::Explains);
+            let members = open.among(scope).into_iter().filter(|entry| entry.1 == Claim::Explains);
             Some(members.map(|entry| entry.0).collect::<Vec<_>>())
                 .filter(|hosts| hosts.len() >= MIN_SHARED_HOSTS as usize)
         });
@@ -119,9 +116,7 @@ pub fn note_probes(step: &Step<'_>, open: &mut OpenIncident, members: &[TargetIn
         return;
     }
     let hosts = sample(members, 1);
-    let classes = hosts
-        .iter()
-        .filter_map(|&host| class_of(step.view.fleet(), host));
+    let classes = hosts.iter().filter_map(|&host| class_of(step.view.fleet(), host));
     let servers = classes.filter(|class| class.probe.measures_server());
     let is_of_requests = 2 * servers.count() > hosts.len();
     if is_of_requests != open.incident.is_of_requests {
@@ -148,9 +143,7 @@ pub fn note_crash_loop(step: &Step<'_>, open: &mut OpenIncident, members: &[Targ
             let names = step.view.cause(host).map(|cause| cause.facts().names);
             names.is_some_and(|names| names.iter().any(|name| **name == *crashes.service))
         };
-        let named = open
-            .member(host)
-            .map_or(&[][..], |member| open.services_of(member));
+        let named = open.member(host).map_or(&[][..], |member| open.services_of(member));
         let is_named = named.is_empty() || named.contains(&crashes.service);
         (is_named && (!is_of_one_host || is_dead())).then_some(crashes)
     });
@@ -165,9 +158,7 @@ pub fn note_crash_loop(step: &Step<'_>, open: &mut OpenIncident, members: &[Targ
         }
         // The hosts now flap for another reason.
         (None, Some(_)) => {
-            let silent = hosts
-                .iter()
-                .filter(|&&host| step.view.flaps_by_silence(host));
+            let silent = hosts.iter().filter(|&&host| step.view.flaps_by_silence(host));
             2 * silent.count() > hosts.len()
         }
         (new, _) => new.is_some(),
@@ -179,9 +170,7 @@ pub fn note_crash_loop(step: &Step<'_>, open: &mut OpenIncident, members: &[Targ
 
 /// Notes the outages of the host that flaps most. They stay when it settles.
 fn note_flap_outages(step: &Step<'_>, open: &mut OpenIncident, hosts: &[TargetIndex]) {
-    let outages = hosts
-        .iter()
-        .filter_map(|&host| step.view.flap_outages(host));
+    let outages = hosts.iter().filter_map(|&host| step.view.flap_outages(host));
     let worst = outages.max_by_key(|outages| outages.count);
     let is_news = |new: &FlapOutages| {
         let old = open.incident.flap_outages.as_ref();
@@ -210,16 +199,10 @@ pub fn name_worst(step: &Step<'_>, open: &mut OpenIncident, members: &[TargetInd
         let site = site.filter(|_| hosts.len() >= MIN_SHARED_HOSTS as usize)?;
         let harm = match step.view.measure(kind, &sample(&hosts, count))? {
             Measurement::Loss { permille, .. } => permille,
-            Measurement::Slow {
-                micros,
-                usual_micros,
-            } => micros.saturating_sub(usual_micros),
+            Measurement::Slow { micros, usual_micros } => micros.saturating_sub(usual_micros),
             Measurement::Mtu { .. } => return None,
         };
-        Some((
-            Reverse(u64::from(harm)),
-            sites.domains.all[site].scope.to_string(),
-        ))
+        Some((Reverse(u64::from(harm)), sites.domains.all[site].scope.to_string()))
     });
     let mut ranked: Vec<_> = ranked.collect();
     ranked.sort_unstable();
@@ -243,10 +226,7 @@ fn loss(step: &Step<'_>, hosts: &[TargetIndex]) -> Option<(f64, bool)> {
     else {
         return None;
     };
-    Some((
-        f64::from(permille) / 1e3,
-        measured.severity(&IncidentScope::Fleet).is_some(),
-    ))
+    Some((f64::from(permille) / 1e3, measured.severity(&IncidentScope::Fleet).is_some()))
 }
 
 /// Returns the members of a lossy scope that are in a part of it with critical loss, far above that
@@ -266,9 +246,8 @@ pub fn lossier_parts(
         part.retain(|&host| has(members, host));
         // Reading all other members for each scope would cost quadratic time.
         let stride = (members.len() - part.len()).div_ceil(sample_size(scopes.len()));
-        let others = members
-            .chunks(stride)
-            .map(|run| run[mix(run[0].0.into()) as usize % run.len()]);
+        let others =
+            members.chunks(stride).map(|run| run[mix(run[0].0.into()) as usize % run.len()]);
         let rest = others.filter(|&host| !has(scope, host));
         if 2 * part.len() > scope.len()
             && let Some((part_loss, true)) = loss(step, &part)

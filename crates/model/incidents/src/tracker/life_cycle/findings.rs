@@ -57,10 +57,8 @@ impl Findings {
         if self.is_idle && failing.is_empty() {
             return;
         }
-        let failing: BTreeMap<_, _> = failing
-            .iter()
-            .map(|finding| (key(finding.kind, &finding.id), finding))
-            .collect();
+        let failing: BTreeMap<_, _> =
+            failing.iter().map(|finding| (key(finding.kind, &finding.id), finding)).collect();
         let members = review(step, ledger, &failing);
         self.is_idle = failing.is_empty() && members.is_empty();
 
@@ -73,20 +71,11 @@ impl Findings {
                 let since = before.get(key).copied().unwrap_or(ledger.clock);
                 self.waiting.insert(*key, since);
                 // The most urgent first, in case there is no room for all.
-                let order = (
-                    std::cmp::Reverse(finding.severity),
-                    finding.kind,
-                    &finding.name,
-                );
+                let order = (std::cmp::Reverse(finding.severity), finding.kind, &finding.name);
                 by_name.entry(order).or_default().push(finding);
             }
         }
-        let mut run = Intake {
-            step,
-            ledger,
-            failing: &failing,
-            waiting: &mut self.waiting,
-        };
+        let mut run = Intake { step, ledger, failing: &failing, waiting: &mut self.waiting };
         for findings in by_name.into_values() {
             run.assign(findings);
         }
@@ -99,10 +88,7 @@ pub fn open_unwatched(step: &Step<'_>, ledger: &mut Ledger) -> Changes {
     let scope = IncidentScope::Unwatched(Finding::QUORUM.to_owned());
     let mut lost = step.view.findings();
     lost.retain(|finding| finding.kind == IncidentKind::Unwatched && finding.id == Finding::QUORUM);
-    let is_open = ledger
-        .open
-        .iter()
-        .any(|open| open.headline().scope == scope);
+    let is_open = ledger.open.iter().any(|open| open.headline().scope == scope);
     let Some(finding) = lost.first().filter(|_| !is_open) else {
         return Changes::default();
     };
@@ -156,9 +142,7 @@ type Failing<'a> = BTreeMap<u64, &'a Finding>;
 
 fn findings_of<'a>(open: &OpenIncident, failing: &Failing<'a>) -> Vec<&'a Finding> {
     let members = open.members.values();
-    members
-        .filter_map(|member| failing.get(&member.key).copied())
-        .collect()
+    members.filter_map(|member| failing.get(&member.key).copied()).collect()
 }
 
 /// Sets the text of an incident. That of many hosts keeps its peak, which is the figure for the
@@ -188,14 +172,8 @@ fn note_targets(open: &mut OpenIncident, finding: &Finding, fleet: &Fleet) {
     }
     open.weight = count;
     let incident = open.edit();
-    for target in finding
-        .targets
-        .iter()
-        .filter_map(|&target| fleet.target(target))
-    {
-        let labels = fleet
-            .all_labels_of(target)
-            .map(|(name, value)| (&**name, &**value));
+    for target in finding.targets.iter().filter_map(|&target| fleet.target(target)) {
+        let labels = fleet.all_labels_of(target).map(|(name, value)| (&**name, &**value));
         incident.note_labels(Some(&fleet.group_of(target).name), labels);
         incident.name_member(|| fleet.id_of(target));
     }
@@ -246,11 +224,8 @@ impl<'b> Intake<'_, 'b> {
             findings.extend(self.absorbed_by(at));
             return self.join(at, &findings);
         }
-        let arrivals = || {
-            findings
-                .iter()
-                .map(|finding| self.waiting[&key(finding.kind, &finding.id)])
-        };
+        let arrivals =
+            || findings.iter().map(|finding| self.waiting[&key(finding.kind, &finding.id)]);
         let (oldest, newest) = (arrivals().min(), arrivals().max());
         let due = if first.hosts as usize >= MIN_HOSTS && findings.len() < first.hosts as usize {
             (newest.unwrap_or(clock) + QUIET).min(oldest.unwrap_or(clock) + MAX_WAIT)
@@ -290,10 +265,7 @@ impl<'b> Intake<'_, 'b> {
         });
         let (absorbs, earlier): (Vec<_>, Vec<_>) = recent
             .filter_map(|open| {
-                Some((
-                    open.headline().id.clone(),
-                    findings_of(open, self.failing).pop()?,
-                ))
+                Some((open.headline().id.clone(), findings_of(open, self.failing).pop()?))
             })
             .filter(|(_, finding)| finding.name == *name && !kind.escalates())
             .unzip();
@@ -304,10 +276,8 @@ impl<'b> Intake<'_, 'b> {
         for finding in findings {
             // Other incidents must not crowd out the news that hosts are not watched.
             if kind == IncidentKind::Unwatched || self.ledger.has_room(self.step, true) {
-                let draft = self.draft(
-                    IncidentScope::of_finding(finding.kind, finding.id.clone()),
-                    &[finding],
-                );
+                let draft = self
+                    .draft(IncidentScope::of_finding(finding.kind, finding.id.clone()), &[finding]);
                 let at = self.ledger.create(Headline {
                     total: finding.targets.len().max(1) as u32,
                     cause: finding.summary.clone(),
@@ -355,28 +325,16 @@ impl<'b> Intake<'_, 'b> {
 
     fn draft(&self, scope: IncidentScope, findings: &[&Finding]) -> Headline {
         let (first, time) = (findings[0], self.step.time);
-        let since = findings
-            .iter()
-            .map(|finding| finding.since)
-            .min()
-            .unwrap_or(time);
+        let since = findings.iter().map(|finding| finding.since).min().unwrap_or(time);
         let severity = findings.iter().map(|finding| finding.severity).max();
         let mut labels = first.labels.clone();
         labels.retain(|name, value| {
-            findings
-                .iter()
-                .all(|finding| finding.labels.get(name) == Some(value))
+            findings.iter().all(|finding| finding.labels.get(name) == Some(value))
         });
         Headline {
             labels,
             count: findings.len() as u32,
-            ..Headline::draft(
-                first.kind,
-                scope,
-                severity.unwrap_or(first.severity),
-                since,
-                time,
-            )
+            ..Headline::draft(first.kind, scope, severity.unwrap_or(first.severity), since, time)
         }
     }
 
@@ -386,10 +344,7 @@ impl<'b> Intake<'_, 'b> {
             let key = key(finding.kind, &finding.id);
             self.waiting.remove(&key);
             let is_new = open.add(MemberId::Key(key), key, clock);
-            let labels = finding
-                .labels
-                .iter()
-                .map(|(name, value)| (&**name, &**value));
+            let labels = finding.labels.iter().map(|(name, value)| (&**name, &**value));
             let group = finding.labels.get("group").map(String::as_str);
             let incident = open.edit();
             incident.note_labels(group, labels);

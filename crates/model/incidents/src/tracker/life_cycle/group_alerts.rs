@@ -42,8 +42,7 @@ fn add_named(groups: &Groups, step: &Step<'_>, ledger: &mut Ledger, at: usize) {
         members::add_groups(
             ledger,
             at,
-            new.iter()
-                .map(|shortage| (&*shortage.group.name, &shortage.labels)),
+            new.iter().map(|shortage| (&*shortage.group.name, &shortage.labels)),
         );
     }
 }
@@ -60,12 +59,8 @@ fn named<'a>(
         // Thousands of names do not fit into a message.
         if theirs.groups.is_empty() && is_new {
             let fits = |shortage: &&Shortage| {
-                let agrees = |(name, value)| {
-                    shortage
-                        .labels
-                        .get(name)
-                        .is_none_or(|actual| actual == value)
-                };
+                let agrees =
+                    |(name, value)| shortage.labels.get(name).is_none_or(|actual| actual == value);
                 !shortage.is_announced
                     && groups.since(&shortage.group.name) <= headline.opened
                     && headline.labels.iter().all(agrees)
@@ -80,12 +75,7 @@ fn named<'a>(
     };
     let mut named = Vec::from_iter(headline.short_group().and_then(find));
     if headline.short_group() == Some(SEVERAL_GROUPS) {
-        named.extend(
-            step.view
-                .members_elsewhere(&headline.id)
-                .into_iter()
-                .flat_map(of_peer),
-        );
+        named.extend(step.view.members_elsewhere(&headline.id).into_iter().flat_map(of_peer));
     }
     named.retain(|shortage| shortage.due.is_some());
     named
@@ -101,11 +91,7 @@ pub fn review(groups: &Groups, census: &Census, step: &Step<'_>, ledger: &mut Le
             .collect::<HashSet<_>>()
     });
     let (now, mut has_left) = ((ledger.clock, step.time), false);
-    for open in ledger
-        .open
-        .iter_mut()
-        .filter(|open| open.headline().short_group().is_some())
-    {
+    for open in ledger.open.iter_mut().filter(|open| open.headline().short_group().is_some()) {
         let before = open.members.len();
         // An end here would end the page for a group that only other monitors find short.
         let is_foreign =
@@ -116,30 +102,21 @@ pub fn review(groups: &Groups, census: &Census, step: &Step<'_>, ledger: &mut Le
                 .members_elsewhere(&open.headline().id)
                 .iter()
                 .any(|theirs| theirs.groups.iter().any(is_foreign));
-        let linger = if is_needed {
-            RETENTION
-        } else {
-            step.settings.resolve_after
-        };
-        recovery::refresh(open, now, linger, |_, member| {
-            match groups.short.get(&member.key) {
-                Some(shortage)
-                    if shortage.due.is_some()
-                        && !step.view.excuses(shortage.key, &shortage.labels) =>
-                {
-                    Status::Failing
-                }
-                None if needing_hosts.contains(&member.key) => Status::Well,
-                _ => Status::Withdrawn,
+        let linger = if is_needed { RETENTION } else { step.settings.resolve_after };
+        recovery::refresh(open, now, linger, |_, member| match groups.short.get(&member.key) {
+            Some(shortage)
+                if shortage.due.is_some() && !step.view.excuses(shortage.key, &shortage.labels) =>
+            {
+                Status::Failing
             }
+            None if needing_hosts.contains(&member.key) => Status::Well,
+            _ => Status::Withdrawn,
         });
         has_left |= open.members.len() < before;
         let (short, is_lone) = (groups.failing_in(open), !open.has_several_groups());
         if let Some(first) = short.first() {
             let has_left_healthy = open.headline().is_scaled_to_zero()
-                && short
-                    .iter()
-                    .all(|shortage| census[shortage.domain].listed() == 0);
+                && short.iter().all(|shortage| census[shortage.domain].listed() == 0);
             let detail = shortages::describe(census, &short, is_lone, has_left_healthy);
             open.is_changed |= detail != open.detail;
             open.detail = detail;

@@ -143,21 +143,13 @@ impl Ledger {
             let twin = foreign.iter().find(|peer| {
                 peer.is_of_hosts() && open.count() > 0 && supersedes(peer, open.headline())
             });
-            open.edit()
-                .successors
-                .extend(twin.map(|peer| peer.reference()));
+            open.edit().successors.extend(twin.map(|peer| peer.reference()));
             orphans.extend(open.hosts().map(|(host, _)| host));
             self.end(open, step.time);
         }
         foreign.retain(|peer| !self.open.iter().any(|open| open.headline().is_alike(peer)));
         foreign.sort_by_cached_key(|peer| {
-            (
-                peer.width(),
-                peer.scope_text(),
-                peer.is_of_follower,
-                peer.opened,
-                &peer.id,
-            )
+            (peer.width(), peer.scope_text(), peer.is_of_follower, peer.opened, &peer.id)
         });
         for peer in foreign {
             // Of two monitors that raced, the first wins.
@@ -212,11 +204,7 @@ impl Ledger {
 
     /// Opens an incident that no monitor can mistake for a known one, and returns its position.
     pub fn create_distinct(&mut self, mut draft: Headline) -> usize {
-        let known = self
-            .open
-            .iter()
-            .map(OpenIncident::headline)
-            .chain(&self.offers);
+        let known = self.open.iter().map(OpenIncident::headline).chain(&self.offers);
         let earlier = known.filter(|headline| {
             (headline.kind, &headline.scope) == (draft.kind, &draft.scope)
                 && (draft.scope.has_waves()
@@ -274,16 +262,12 @@ impl Ledger {
                 self.end(open, time);
             }
         }
-        Changes {
-            opened,
-            ended: std::mem::take(&mut self.ending),
-        }
+        Changes { opened, ended: std::mem::take(&mut self.ending) }
     }
 
     fn end(&mut self, open: OpenIncident, time: u64) {
         self.ended.push_back(open.headline().id.clone());
-        self.ended
-            .drain(..self.ended.len().saturating_sub(REMEMBERED));
+        self.ended.drain(..self.ended.len().saturating_sub(REMEMBERED));
         self.ending.push(close(open, time, &self.locale));
     }
 }
@@ -292,12 +276,7 @@ impl Ledger {
 fn supersedes(peer: &Headline, own: &Headline) -> bool {
     let is_race = Duration::from_millis(peer.opened.abs_diff(own.opened)) <= RACE;
     let rank = |one: &Headline| (one.is_of_follower, one.opened, one.id.clone());
-    peer.is_alike(own)
-        && if is_race {
-            rank(peer) < rank(own)
-        } else {
-            peer.opened > own.opened
-        }
+    peer.is_alike(own) && if is_race { rank(peer) < rank(own) } else { peer.opened > own.opened }
 }
 
 /// Updates what readers see.
@@ -318,11 +297,7 @@ fn show_changes(open: &mut OpenIncident, clock: Clock, time: u64, locale: &Local
         let end = incident.eased.filter(|_| !incident.successors.is_empty());
         incident.recovered = (affected == 0).then_some(end.unwrap_or(time));
         // An adopted incident has its first figure since it opened elsewhere.
-        let time = if open.is_new {
-            incident.headline.opened
-        } else {
-            time
-        };
+        let time = if open.is_new { incident.headline.opened } else { time };
         incident.add_milestone(Milestone { time, affected });
     }
     if open.recovered.is_none() || incident.headline.pattern == Pattern::Restarts {

@@ -31,12 +31,7 @@ pub fn join(
     open.wave.last_arrival = Some(clock);
     for &host in hosts {
         let waiting_kind = waiting.get(host).map(|candidate| candidate.topic.kind);
-        open.add_host(
-            fleet,
-            host,
-            waiting_kind == Some(IncidentKind::Zombie),
-            clock,
-        );
+        open.add_host(fleet, host, waiting_kind == Some(IncidentKind::Zombie), clock);
         if let Some(member) = open.member(host).filter(|_| kind == IncidentKind::Zombie) {
             let named = known.clocks.unannounced_services(host).map(str::to_owned);
             open.services.insert(member.key, named.collect());
@@ -116,8 +111,7 @@ pub fn add_groups<'a>(
     for (name, labels) in groups {
         let (key, labels) = (Group::key(name), labels.iter().chain(&successor.labels));
         open.add(MemberId::Key(key), key, ledger.clock);
-        open.edit()
-            .note_labels(Some(name), labels.map(|(name, value)| (&**name, &**value)));
+        open.edit().note_labels(Some(name), labels.map(|(name, value)| (&**name, &**value)));
         added.push(MemberId::Key(key));
     }
     for earlier in (0..at).take_while(|_| !added.is_empty()) {
@@ -178,11 +172,7 @@ pub fn claims(
         }
         if let Some(&other) = explained.get(&host).filter(|_| !is_owed) {
             let successor = ledger.open[other].incident.clone();
-            hand_over(
-                &mut ledger.open[at],
-                MemberId::Host(host),
-                &successor.headline,
-            );
+            hand_over(&mut ledger.open[at], MemberId::Host(host), &successor.headline);
         }
     }
     claims
@@ -224,13 +214,7 @@ pub fn follow_fleet(
     change: &FleetChange,
     returns: &Returns,
 ) -> Vec<TargetIndex> {
-    let find = |key| {
-        returns
-            .renamed
-            .get(&key)
-            .copied()
-            .or_else(|| change.new.find_key(key))
-    };
+    let find = |key| returns.renamed.get(&key).copied().or_else(|| change.new.find_key(key));
     let mut hosts = Vec::new();
     for open in &mut ledger.open {
         if open.headline().is_of_hosts() {
@@ -273,9 +257,7 @@ fn renumber(
             }
             member.key = key;
         }
-        let subject = kept
-            .or(found)
-            .map_or(MemberId::Key(member.key), MemberId::Host);
+        let subject = kept.or(found).map_or(MemberId::Key(member.key), MemberId::Host);
         open.members.insert(subject, member);
     }
 }

@@ -44,46 +44,26 @@ pub fn cuts(step: &Step<'_>, ledger: &Ledger, clocks: &Clocks) -> Vec<BrokenPath
             target.is_some_and(|target| scope.end_of(fleet, target).is_some())
         };
         if LASTING_FRACTION * disputed.extract_if(.., is_at_end).count() as u32 >= headline.total {
-            cuts.push(cut(
-                scope.clone(),
-                headline.cause.clone(),
-                headline.total,
-                headline.since,
-            ));
+            cuts.push(cut(scope.clone(), headline.cause.clone(), headline.total, headline.since));
         }
     }
     if let [one, other, ..] = &missed_zones(step, &disputed)[..]
         && one.zone != other.zone
     {
         let describe = |missed: &MissedZone| {
-            let (zone, hosts) = (
-                MeshScope::zone_text(&missed.zone),
-                text::hosts(missed.hosts),
-            );
+            let (zone, hosts) = (MeshScope::zone_text(&missed.zone), text::hosts(missed.hosts));
             format!("{} cannot reach {zone} ({hosts})", missed.monitors)
         };
         let mut zones = [one.zone.clone(), other.zone.clone()];
         zones.sort();
         let cause = format!("{} and {}", describe(one), describe(other));
-        cuts.push(cut(
-            MeshScope::Zones(zones),
-            cause,
-            one.hosts + other.hosts,
-            step.time,
-        ));
+        cuts.push(cut(MeshScope::Zones(zones), cause, one.hosts + other.hosts, step.time));
     }
     cuts
 }
 
 const fn cut(scope: MeshScope, cause: String, affected: u32, since: u64) -> BrokenPath {
-    BrokenPath {
-        kind: IncidentKind::Partition,
-        scope,
-        cause,
-        measurement: None,
-        since,
-        affected,
-    }
+    BrokenPath { kind: IncidentKind::Partition, scope, cause, measurement: None, since, affected }
 }
 
 fn missed_zones(step: &Step<'_>, disputed: &[TargetIndex]) -> Vec<MissedZone> {

@@ -63,20 +63,12 @@ impl Paths {
             return covered;
         }
         for open in &ledger.open {
-            let Incident {
-                headline,
-                measurement,
-                ..
-            } = &*open.incident;
+            let Incident { headline, measurement, .. } = &*open.incident;
             let Some(scope) = headline.scope.path() else {
                 continue;
             };
             let is_cut = headline.kind == IncidentKind::Partition;
-            let kind = if is_cut {
-                IncidentKind::Disputed
-            } else {
-                headline.kind
-            };
+            let kind = if is_cut { IncidentKind::Disputed } else { headline.kind };
             let is_at_end = |host: &TargetIndex| {
                 let target = fleet.target(*host);
                 target.is_some_and(|target| scope.end_of(fleet, target).is_some())
@@ -85,16 +77,13 @@ impl Paths {
             let is_alike = match (step.view.measure(kind, &at_ends), *measurement) {
                 _ if is_cut => open.recovered.is_none() || open.incident.affected > 0,
                 (
-                    Some(Measurement::Loss {
-                        permille: of_hosts, ..
-                    }),
+                    Some(Measurement::Loss { permille: of_hosts, .. }),
                     Some(Measurement::Loss { permille, .. }),
                 ) => of_hosts <= LOSS_FACTOR * permille || matches!(scope, MeshScope::Host(_)),
                 (measured, _) => measured.is_some(),
             };
             if is_alike {
-                self.with_symptoms
-                    .extend((!is_cut).then(|| headline.id.clone()));
+                self.with_symptoms.extend((!is_cut).then(|| headline.id.clone()));
                 covered.extend(at_ends);
             }
         }
@@ -147,9 +136,7 @@ impl Paths {
         mesh: Option<&MeshFindings>,
     ) {
         let headline = open.headline();
-        let path = broken
-            .iter()
-            .find(|path| is_about(headline, path.kind, &path.scope));
+        let path = broken.iter().find(|path| is_about(headline, path.kind, &path.scope));
         let is_measured = mesh.is_none_or(|mesh| {
             let mut measured = mesh.measured.iter();
             measured.any(|(kind, scope)| is_about(headline, *kind, scope))
@@ -234,10 +221,7 @@ fn open_new(
         }
     }
     let open = &mut ledger.open[at];
-    *open.edit() = Incident {
-        headline,
-        ..incident
-    };
+    *open.edit() = Incident { headline, ..incident };
     open.add(PATH, KEY, clock);
     show(open, path);
     true
@@ -289,46 +273,31 @@ fn is_explained(path: &BrokenPath, step: &Step<'_>, ledger: &Ledger, clocks: &Cl
 fn describe(path: &BrokenPath, step: &Step<'_>) -> Option<Incident> {
     let (fleet, usual) = (step.view.fleet(), usual_severity(path));
     let scope = IncidentScope::Mesh(path.scope.clone());
-    let mut incident = Incident::new(Headline::draft(
-        path.kind,
-        scope,
-        Severity::Info,
-        path.since,
-        step.time,
-    ));
+    let mut incident =
+        Incident::new(Headline::draft(path.kind, scope, Severity::Info, path.since, step.time));
     let mut shared: Option<BTreeMap<&str, &str>> = None;
-    for (host, target) in fleet
-        .iter()
-        .filter(|(_, target)| path.scope.end_of(fleet, target).is_some())
+    for (host, target) in
+        fleet.iter().filter(|(_, target)| path.scope.end_of(fleet, target).is_some())
     {
         let group = &*fleet.group_of(target).name;
-        let labels = || {
-            fleet
-                .all_labels_of(target)
-                .map(|(name, value)| (&**name, &**value))
-        };
+        let labels = || fleet.all_labels_of(target).map(|(name, value)| (&**name, &**value));
         let shared = shared.get_or_insert_with(|| labels().chain([("group", group)]).collect());
         shared.retain(|name, value| fleet.label_of(target, name) == Some(value));
         incident.note_labels(Some(group), labels());
         let headline = &mut incident.headline;
         headline.total += 1;
-        headline.severity = headline
-            .severity
-            .max(step.settings.severity(fleet, host, path.kind, usual));
+        headline.severity =
+            headline.severity.max(step.settings.severity(fleet, host, path.kind, usual));
     }
     let headline = &mut incident.headline;
     headline.cause.clone_from(&path.cause);
     headline.facts.slower_than_usual =
         matches!(path.measurement, Some(crate::Measurement::Slow { .. }));
-    headline.labels = shared?
-        .into_iter()
-        .map(|(name, value)| (name.to_owned(), value.to_owned()))
-        .collect();
+    headline.labels =
+        shared?.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     if let MeshScope::Host(id) = &path.scope {
         headline.facts.ambiguous = fleet.is_ambiguous(&id.group, &id.target);
-        headline
-            .labels
-            .insert("target".to_owned(), id.target.to_string());
+        headline.labels.insert("target".to_owned(), id.target.to_string());
         incident.members.push(id.clone());
     }
     Some(incident)

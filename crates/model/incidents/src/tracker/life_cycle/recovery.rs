@@ -21,9 +21,7 @@ pub fn refresh(
         // A host that fails after `linger` has not relapsed, even if no step came in between.
         if let (MemberId::Host(host), Status::Failing) = (subject, status)
             && !member.is_affected
-            && member
-                .well_since
-                .is_some_and(|since| since + linger < clock)
+            && member.well_since.is_some_and(|since| since + linger < clock)
         {
             touched.push(host);
             is_changed = true;
@@ -53,10 +51,7 @@ pub fn refresh(
         {
             touched.push(host);
         }
-        next_expiry = next_expiry
-            .into_iter()
-            .chain(expiry.filter(|_| !is_expired))
-            .min();
+        next_expiry = next_expiry.into_iter().chain(expiry.filter(|_| !is_expired)).min();
         let stays = !is_expired || member.claim == Claim::Leaving;
         is_changed |= !stays || member.is_affected != before.is_affected;
         stays

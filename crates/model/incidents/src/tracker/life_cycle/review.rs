@@ -46,16 +46,10 @@ pub fn incidents(
         // A new host can already be a member, if a peer has named it.
         let has_news = || open.has_any(changed) || open.has_any(up);
         if open.headline().is_of_hosts() && (is_due || has_news()) {
-            reviewed
-                .hosts
-                .extend(update_members(known, groups, step, open, changed, clock));
+            reviewed.hosts.extend(update_members(known, groups, step, open, changed, clock));
             if open.headline().pattern == Pattern::Outage {
-                reviewed
-                    .flaps
-                    .extend(count_repeats(known.clocks, open, step.time));
-                reviewed
-                    .hosts
-                    .extend(mark_leaving(known, step, open, clock));
+                reviewed.flaps.extend(count_repeats(known.clocks, open, step.time));
+                reviewed.hosts.extend(mark_leaving(known, step, open, clock));
             }
         }
         note_trace(step, open, clock);
@@ -77,11 +71,7 @@ fn update_members(
     let (headline, has_flapped) = (&incident.headline, has_flapped(open));
     if headline.pattern == Pattern::Restarts {
         let end = open.wave.last_arrival.unwrap_or(clock) + BACKOFF_QUIET;
-        let status = if clock < end {
-            Status::Unclear
-        } else {
-            Status::Well
-        };
+        let status = if clock < end { Status::Unclear } else { Status::Well };
         recovery::refresh(open, now, Duration::ZERO, |_, _| status);
         open.review_at(end);
         return Vec::new();
@@ -100,9 +90,7 @@ fn update_members(
                     status::of_removed(known, groups, step, &incident, member, clock)
                 });
         };
-        let named = services
-            .get(&member.key)
-            .map_or(headline.service.as_slice(), Vec::as_slice);
+        let named = services.get(&member.key).map_or(headline.service.as_slice(), Vec::as_slice);
         let status = || {
             status::of_spare(known, groups, headline, host)
                 .or_else(|| status::of_services(known, headline, host, named))
@@ -155,11 +143,7 @@ fn mark_leaving(
                 && Topic::of_condition(known.clocks.condition(host)) == topic
         }
     });
-    let claim = if headline.kind.is_outage() {
-        Claim::StillDown
-    } else {
-        Claim::Leaving
-    };
+    let claim = if headline.kind.is_outage() { Claim::StillDown } else { Claim::Leaving };
     let leaving = outgrown(step, open, failing, clock);
     let mut leaving = set_claims(open, leaving, claim);
     if !headline.kind.is_outage() {
@@ -170,10 +154,7 @@ fn mark_leaving(
         let members: Vec<_> = open.affected().collect();
         figures::note_crash_loop(step, open, &members);
     }
-    if matches!(
-        headline.kind,
-        IncidentKind::Loss | IncidentKind::Mtu | IncidentKind::Slow
-    ) {
+    if matches!(headline.kind, IncidentKind::Loss | IncidentKind::Mtu | IncidentKind::Slow) {
         figures::measure(step, open);
         let pause = (open.members.len() as u64 / MEASURED_PER_SECOND).clamp(1, 5);
         open.review_at(clock + Duration::from_secs(pause));
@@ -218,11 +199,7 @@ fn dead_remainder(
 /// They would keep its incident open, and the scope's next fault would join that without a page.
 fn hidden_remainder(clocks: &Clocks, open: &OpenIncident) -> Vec<TargetIndex> {
     let is_worse = |kind: IncidentKind| kind.is_outage() || kind < open.headline().kind;
-    let is_hidden = |host| {
-        clocks
-            .symptom(host)
-            .is_some_and(|symptom| is_worse(symptom.kind))
-    };
+    let is_hidden = |host| clocks.symptom(host).is_some_and(|symptom| is_worse(symptom.kind));
     let staying = || {
         let hosts = open.hosts();
         hosts.filter_map(|(host, member)| (!member.claim.is_leaving()).then_some(host))
@@ -242,9 +219,7 @@ fn review_services(clocks: &Clocks, step: &Step<'_>, open: &mut OpenIncident, cl
         if let MemberId::Host(host) = subject
             && let Some(state) = clocks.get(host)
         {
-            let doubted = named
-                .iter()
-                .filter(|name| step.view.is_in_doubt(host, Some(name)));
+            let doubted = named.iter().filter(|name| step.view.is_in_doubt(host, Some(name)));
             let mut doubted: Vec<_> = doubted.cloned().collect();
             state.services.update_named(&mut named, clock);
             doubted.retain(|name| !named.contains(name));
@@ -310,10 +285,7 @@ fn outgrown(
     if has_escalated(step, open, &failing) {
         return failing;
     }
-    match open
-        .recovered
-        .map(|since| since + step.settings.resolve_after)
-    {
+    match open.recovered.map(|since| since + step.settings.resolve_after) {
         Some(due) if due > clock => open.review_at(due),
         Some(_) if has_other_causes(step, open, &failing) => return failing,
         _ => {}
@@ -325,22 +297,12 @@ fn outgrown(
 /// own severity cannot change.
 fn has_escalated(step: &Step<'_>, open: &OpenIncident, members: &[TargetIndex]) -> bool {
     let headline = open.headline();
-    let usual = open
-        .incident
-        .measurement
-        .and_then(|measured| measured.severity(&headline.scope));
-    usual
-        .filter(|&usual| usual > headline.severity)
-        .is_some_and(|usual| {
-            let severity = |&host| {
-                step.settings
-                    .severity(step.view.fleet(), host, headline.kind, usual)
-            };
-            members
-                .iter()
-                .map(severity)
-                .any(|severity| severity > headline.severity)
-        })
+    let usual = open.incident.measurement.and_then(|measured| measured.severity(&headline.scope));
+    usual.filter(|&usual| usual > headline.severity).is_some_and(|usual| {
+        let severity =
+            |&host| step.settings.severity(step.view.fleet(), host, headline.kind, usual);
+        members.iter().map(severity).any(|severity| severity > headline.severity)
+    })
 }
 
 /// Returns whether a few narrower scopes explain the members that have not recovered.
@@ -366,9 +328,7 @@ fn has_other_causes(step: &Step<'_>, open: &OpenIncident, stragglers: &[TargetIn
     // Scattered hosts get one incident together, which names them.
     singles.len() <= (peak / 10).clamp(1, MAX_NAMES)
         && findings.len() + singles.len().min(1) <= MAX_SUCCESSORS
-        && findings
-            .iter()
-            .all(|finding| 2 * finding.size <= open.incident.peak)
+        && findings.iter().all(|finding| 2 * finding.size <= open.incident.peak)
 }
 
 /// Records where the path to a dead member ends. Traces start in the order of deaths, so any member

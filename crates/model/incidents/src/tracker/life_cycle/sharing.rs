@@ -26,12 +26,7 @@ impl PeerStatus {
     pub fn new(step: &Step<'_>, id: &str) -> Self {
         let mut status = Self::default();
         for members in step.view.members_elsewhere(id) {
-            status.by_key.extend(
-                members
-                    .affected
-                    .iter()
-                    .map(|&(key, _)| (key, Status::Failing)),
-            );
+            status.by_key.extend(members.affected.iter().map(|&(key, _)| (key, Status::Failing)));
             for &key in &members.well {
                 status.by_key.entry(key).or_insert(Status::Well);
             }
@@ -61,24 +56,15 @@ pub fn share(known: KnownHosts<'_>, ledger: &mut Ledger) -> SharedOutages {
         .iter_mut()
         .filter(|open| open.headline().is_outage_of_hosts() || open.has_several_groups());
     let members = outages.map(|open| {
-        let members = open
-            .shared
-            .take()
-            .unwrap_or_else(|| members_to_share(known, open).into());
-        (
-            open.headline().id.clone(),
-            open.shared.insert(members).clone(),
-        )
+        let members = open.shared.take().unwrap_or_else(|| members_to_share(known, open).into());
+        (open.headline().id.clone(), open.shared.insert(members).clone())
     });
-    let down = known
-        .clocks
-        .iter()
-        .filter(|(_, state)| match &state.condition {
-            HostCondition::Symptom(symptom) => {
-                symptom.kind.is_outage() && symptom.kind != IncidentKind::Unwatched
-            }
-            _ => false,
-        });
+    let down = known.clocks.iter().filter(|(_, state)| match &state.condition {
+        HostCondition::Symptom(symptom) => {
+            symptom.kind.is_outage() && symptom.kind != IncidentKind::Unwatched
+        }
+        _ => false,
+    });
     SharedOutages {
         members: members.collect(),
         down: down

@@ -25,11 +25,8 @@ pub fn of_host(
         Some(_) => &HostCondition::Unknown,
         None => known.clocks.condition(host),
     };
-    let unclear = if member.is_affected || !kind.is_outage() {
-        Status::Unclear
-    } else {
-        Status::Well
-    };
+    let unclear =
+        if member.is_affected || !kind.is_outage() { Status::Unclear } else { Status::Well };
     let Some(topic) = Topic::of_condition(condition) else {
         let is_out = known.clocks.get(host).is_some_and(HostState::is_out);
         return match condition {
@@ -79,9 +76,7 @@ pub fn of_host(
         IncidentKind::Flapping if has_flapped => Status::Well,
         _ if matches!(condition, HostCondition::Suspect(_)) => Status::Well,
         // A host that boots is a zombie until its services have started.
-        current => Status::LessSevere {
-            is_affected: current.is_outage(),
-        },
+        current => Status::LessSevere { is_affected: current.is_outage() },
     }
 }
 
@@ -95,10 +90,7 @@ pub fn of_spare(
     if !known.is_elastic(host) {
         return None;
     }
-    let (fleet, kind) = (
-        known.fleet,
-        Topic::of_condition(known.clocks.condition(host))?.kind,
-    );
+    let (fleet, kind) = (known.fleet, Topic::of_condition(known.clocks.condition(host))?.kind);
     if headline.pattern != Pattern::Outage || !elastic::heeds(fleet, host, headline.kind) {
         return Some(Status::Withdrawn);
     }
@@ -117,11 +109,8 @@ pub fn of_services(
     named: &[String],
 ) -> Option<Status> {
     let state = known.clocks.get(host).filter(|_| !named.is_empty())?;
-    let kind = known
-        .clocks
-        .symptom(host)
-        .map(|symptom| symptom.kind)
-        .filter(|kind| kind.is_of_services());
+    let kind =
+        known.clocks.symptom(host).map(|symptom| symptom.kind).filter(|kind| kind.is_of_services());
     match (state.services.status(named)?, kind) {
         (Status::Failing, Some(kind))
             if kind >= headline.kind && !known.reaches_with(headline, host, kind) =>
@@ -143,10 +132,8 @@ pub fn is_unproven_recovery(
     named: &[String],
 ) -> bool {
     let mut subjects = named.iter().map(|name| Some(&**name)).chain([None]);
-    matches!(
-        status,
-        Status::Well | Status::LessSevere { is_affected: false }
-    ) && (headline.kind == IncidentKind::Down || headline.kind.is_of_services())
+    matches!(status, Status::Well | Status::LessSevere { is_affected: false })
+        && (headline.kind == IncidentKind::Down || headline.kind.is_of_services())
         && subjects.any(|service| step.view.is_in_doubt(host, service))
 }
 
@@ -159,10 +146,7 @@ pub fn of_removed(
     member: &Member,
     clock: Clock,
 ) -> Status {
-    let (headline, record) = (
-        &incident.headline,
-        known.inventory.records.0.get(&member.key),
-    );
+    let (headline, record) = (&incident.headline, known.inventory.records.0.get(&member.key));
     let Some(record) = record.filter(|_| member.is_affected) else {
         return if member.is_affected && !known.fleet.unread.is_empty() {
             Status::Unclear
@@ -170,17 +154,11 @@ pub fn of_removed(
             Status::Withdrawn
         };
     };
-    let short = groups
-        .short
-        .get(&record.group)
-        .map(|shortage| &*shortage.group.name);
+    let short = groups.short.get(&record.group).map(|shortage| &*shortage.group.name);
     let mut named = incident.groups.iter().map(String::as_str);
     let group = short.or_else(|| named.find(|name| Group::key(name) == record.group));
-    let mut labels = record
-        .removed
-        .as_ref()
-        .map_or(&headline.labels, |removed| &removed.labels)
-        .clone();
+    let mut labels =
+        record.removed.as_ref().map_or(&headline.labels, |removed| &removed.labels).clone();
     labels.extend(group.map(|name| ("group".to_owned(), name.to_owned())));
     let is_page = headline.kind.is_outage() && headline.pattern == Pattern::Outage;
     // A group whose services have paged becomes short only when it is counted after the removal.

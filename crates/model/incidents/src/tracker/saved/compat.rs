@@ -43,9 +43,8 @@ impl SavedIncident {
         }
         self.affected = incident.members.iter().map(TargetId::key).collect();
         incident.peak = self.affected.len() as u32;
-        let lacks_answer = hosts
-            .zip(self.affected.first())
-            .is_some_and(|(hosts, &key)| hosts.lacks_answer(key));
+        let lacks_answer =
+            hosts.zip(self.affected.first()).is_some_and(|(hosts, &key)| hosts.lacks_answer(key));
         if incident.headline.severity == Severity::Warning && lacks_answer {
             incident.headline.pattern = Pattern::NeverAnswered;
         }

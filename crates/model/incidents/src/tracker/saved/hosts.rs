@@ -63,11 +63,7 @@ struct SavedRecords {
 }
 
 fn history_of_silence(silence: Downtime) -> History {
-    History {
-        downtime: silence,
-        silence,
-        ..History::default()
-    }
+    History { downtime: silence, silence, ..History::default() }
 }
 
 impl SavedRecords {
@@ -89,10 +85,7 @@ impl SavedRecords {
 
 impl FromIterator<(u64, HostRecord)> for SavedRecords {
     fn from_iter<I: IntoIterator<Item = (u64, HostRecord)>>(records: I) -> Self {
-        Self {
-            records: Vec::from_iter(records),
-            ..Self::default()
-        }
+        Self { records: Vec::from_iter(records), ..Self::default() }
     }
 }
 
@@ -114,10 +107,8 @@ impl SavedHosts {
         let mut hosts: Vec<_> = unjudged.map(|new| new.0).collect();
         let mut announced = Vec::with_capacity(known.clocks.len());
         for (host, state) in known.clocks.iter() {
-            let has_symptom = matches!(
-                state.condition,
-                HostCondition::Symptom(_) | HostCondition::Silent
-            );
+            let has_symptom =
+                matches!(state.condition, HostCondition::Symptom(_) | HostCondition::Silent);
             if has_symptom
                 && due.census.standing(host) == Standing::Announced
                 && state.history == history_of_silence(state.history.silence)
@@ -135,18 +126,8 @@ impl SavedHosts {
         let earlier = &known.inventory.records.0;
         let mut records = Vec::with_capacity(earlier.len() + hosts.len());
         records.extend(earlier.iter().map(|(&key, record)| (key, record.clone())));
-        records.extend(departures::records_of(
-            known,
-            &due.census,
-            hosts.into_iter(),
-            None,
-            now,
-        ));
-        let departed = SavedRecords {
-            records,
-            announced,
-            fleet: known.inventory.fleet.clone(),
-        };
+        records.extend(departures::records_of(known, &due.census, hosts.into_iter(), None, now));
+        let departed = SavedRecords { records, announced, fleet: known.inventory.fleet.clone() };
         // The simulations verify that the short form loses nothing.
         #[cfg(test)]
         {

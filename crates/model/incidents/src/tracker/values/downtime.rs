@@ -17,10 +17,7 @@ impl PackedTime {
         Duration::from_nanos(self.0.get() - 1)
     }
 
-    #[expect(
-        clippy::trivially_copy_pass_by_ref,
-        reason = "serde passes a reference"
-    )]
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
     const fn is_zero(&self) -> bool {
         self.0.get() == 1
     }
@@ -119,10 +116,7 @@ impl Downtime {
 
     /// Returns the same with a further outage in the past.
     pub fn plus(self, time: Duration) -> Self {
-        Self {
-            earlier: (self.earlier.get() + time).into(),
-            ..self
-        }
+        Self { earlier: (self.earlier.get() + time).into(), ..self }
     }
 
     /// Returns a key by which clocks sort in the order in which they reach a deadline.
@@ -143,10 +137,7 @@ fn saved_times_suit_older_releases_in_both_directions() {
         let new = serde_json::to_string(&PackedTime::from(time)).unwrap();
         assert_eq!(serde_json::from_str::<Duration>(&new).unwrap(), time);
         for json in [new, serde_json::to_string(&time).unwrap()] {
-            assert_eq!(
-                serde_json::from_str::<PackedTime>(&json).unwrap().get(),
-                time
-            );
+            assert_eq!(serde_json::from_str::<PackedTime>(&json).unwrap().get(), time);
         }
     }
 }

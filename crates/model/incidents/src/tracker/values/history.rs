@@ -47,11 +47,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 impl History {
     pub fn new(past: Past, boot: Clock) -> Self {
-        Self {
-            past,
-            boot,
-            ..Self::default()
-        }
+        Self { past, boot, ..Self::default() }
     }
 
     /// Returns whether the host has not been up since it was listed.

@@ -165,10 +165,7 @@ impl OpenIncident {
             checks_due: START,
             unexplained_since: None,
             paged: compat::paged_hosts(&incident),
-            weight: headline
-                .scope
-                .path()
-                .map_or(1, |_| incident.affected.max(1)),
+            weight: headline.scope.path().map_or(1, |_| incident.affected.max(1)),
             detail: incident.detail().to_owned(),
             is_new: false,
             is_changed: true,
@@ -190,12 +187,10 @@ impl OpenIncident {
     }
 
     pub fn hosts(&self) -> impl Iterator<Item = (TargetIndex, &Member)> {
-        self.members
-            .iter()
-            .map_while(|(subject, member)| match subject {
-                MemberId::Host(host) => Some((*host, member)),
-                MemberId::Key(_) => None,
-            })
+        self.members.iter().map_while(|(subject, member)| match subject {
+            MemberId::Host(host) => Some((*host, member)),
+            MemberId::Key(_) => None,
+        })
     }
 
     /// Returns the hosts that are affected, and are not about to leave.
@@ -220,8 +215,7 @@ impl OpenIncident {
         if hosts.len() < self.members.len() {
             return hosts.iter().any(|&host| self.member(host).is_some());
         }
-        self.hosts()
-            .any(|(host, _)| hosts.binary_search(&host).is_ok())
+        self.hosts().any(|(host, _)| hosts.binary_search(&host).is_ok())
     }
 
     /// Returns its members among `hosts`, which are sorted. The cost depends on the smaller of the

@@ -48,10 +48,7 @@ pub struct ServiceClock {
 
 impl ServiceClock {
     pub const fn is_dead(&self) -> bool {
-        matches!(
-            self.state,
-            Some(ServiceState::Dead | ServiceState::FailedRestarting(_))
-        )
+        matches!(self.state, Some(ServiceState::Dead | ServiceState::FailedRestarting(_)))
     }
 
     pub fn is_known_dead(&self) -> bool {
@@ -165,15 +162,8 @@ impl ServiceClocks {
         };
         let mut faults = view.service_faults(host);
         if faults.iter().all(|fault| fault.state != ServiceState::Dead) {
-            let name = symptom
-                .service
-                .clone()
-                .unwrap_or_else(|| ServiceFault::PROBE.into());
-            faults.push(ServiceFault {
-                name,
-                state: ServiceState::Dead,
-                since: None,
-            });
+            let name = symptom.service.clone().unwrap_or_else(|| ServiceFault::PROBE.into());
+            faults.push(ServiceFault { name, state: ServiceState::Dead, since: None });
         }
         Some(faults)
     }
@@ -193,10 +183,8 @@ impl ServiceClocks {
         for fault in faults.into_iter().flatten() {
             if self.get(&fault.name).is_none() {
                 self.0.reserve_exact(1);
-                self.0.push(ServiceClock {
-                    name: fault.name.to_string(),
-                    ..ServiceClock::default()
-                });
+                self.0
+                    .push(ServiceClock { name: fault.name.to_string(), ..ServiceClock::default() });
             }
         }
         let mut is_changed = false;
@@ -222,18 +210,12 @@ impl ServiceClocks {
     }
 
     pub fn dead(&self) -> impl Iterator<Item = &str> {
-        self.0
-            .iter()
-            .filter(|service| service.is_dead())
-            .map(|service| &*service.name)
+        self.0.iter().filter(|service| service.is_dead()).map(|service| &*service.name)
     }
 
     /// Returns the dead services that no page has named.
     pub fn owed(&self) -> impl Iterator<Item = &str> {
-        self.0
-            .iter()
-            .filter(|service| service.is_owed())
-            .map(|service| &*service.name)
+        self.0.iter().filter(|service| service.is_owed()).map(|service| &*service.name)
     }
 
     /// Returns whether services are dead, and the host's reflector, port or URL is not.
@@ -262,15 +244,11 @@ impl ServiceClocks {
 
     /// Returns whether a service without a page has lately announced a restart.
     pub fn have_restarted(&self) -> bool {
-        self.0
-            .iter()
-            .any(|service| service.has_restarted && !service.has_page)
+        self.0.iter().any(|service| service.has_restarted && !service.has_page)
     }
 
     pub fn are_over(&self, clock: Clock, resolve_after: Duration) -> bool {
-        self.0
-            .iter()
-            .all(|service| !service.downtime.counts_at(clock, resolve_after))
+        self.0.iter().all(|service| !service.downtime.counts_at(clock, resolve_after))
     }
 
     /// Returns the symptom that the dead services give their host.
@@ -283,10 +261,7 @@ impl ServiceClocks {
     pub fn new_symptom(&self) -> Option<Topic> {
         let mut services = self.0.iter();
         let has_paged = services.any(|service| service.is_dead() && service.is_announced);
-        Topic::of_services(
-            self.owed()
-                .take_while(|_| has_paged && self.fail_without_probe()),
-        )
+        Topic::of_services(self.owed().take_while(|_| has_paged && self.fail_without_probe()))
     }
 
     /// Returns until when the agent may restart the services that are owed a page; `None` if one
@@ -334,9 +309,7 @@ impl ServiceClocks {
     /// Updates which services an incident of zombies covers. One that has been well for
     /// `resolve_after` is owed a new page when it dies again.
     pub fn update_named(&self, named: &mut Vec<String>, clock: Clock) {
-        let probe = self
-            .get(ServiceFault::PROBE)
-            .and_then(|service| service.downtime.since());
+        let probe = self.get(ServiceFault::PROBE).and_then(|service| service.downtime.since());
         // An older release, or another monitor, does not say what its page has named.
         if named.is_empty() || probe.is_some_and(|since| clock < since + PROBE_AFTERMATH) {
             named.extend(self.dead().map(str::to_owned));
@@ -347,8 +320,7 @@ impl ServiceClocks {
                 !service.downtime.is_repeated() && service.noticed == clock
             };
             if named.iter().any(|name| {
-                self.get(name)
-                    .is_some_and(|service| service.is_dead() && !is_new(service))
+                self.get(name).is_some_and(|service| service.is_dead() && !is_new(service))
             }) {
                 named.retain(|name| self.get(name).is_some_and(|service| !is_new(service)));
             }
@@ -394,8 +366,7 @@ impl ServiceClocks {
         } else if has(ServiceClock::is_known_dead) {
             Some(Status::Withdrawn)
         } else {
-            all.all(|name| name != ServiceFault::PROBE)
-                .then_some(Status::Well)
+            all.all(|name| name != ServiceFault::PROBE).then_some(Status::Well)
         }
     }
 }

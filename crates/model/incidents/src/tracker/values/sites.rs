@@ -19,10 +19,7 @@ impl<'a> Sites<'a> {
     /// Returns `None` without a topology.
     pub fn new(step: &Step<'a>) -> Option<Self> {
         let label = step.settings.topology.first()?;
-        Some(Self {
-            domains: step.view.domains(),
-            label,
-        })
+        Some(Self { domains: step.view.domains(), label })
     }
 
     /// Returns the sites of the fleet, if an incident can span several.
@@ -30,9 +27,7 @@ impl<'a> Sites<'a> {
         let headline = open.headline();
         let is_wide = !headline.is_single()
             && headline.scope != IncidentScope::Other
-            && !headline
-                .labels
-                .contains_key(step.settings.topology.first()?);
+            && !headline.labels.contains_key(step.settings.topology.first()?);
         is_wide.then(|| Self::new(step))?
     }
 
@@ -49,10 +44,7 @@ impl<'a> Sites<'a> {
     ) -> BTreeMap<Site, Vec<TargetIndex>> {
         let mut parts = BTreeMap::<_, Vec<_>>::new();
         for host in hosts {
-            parts
-                .entry(self.among(self.domains.of(host)))
-                .or_default()
-                .push(host);
+            parts.entry(self.among(self.domains.of(host))).or_default().push(host);
         }
         parts
     }

@@ -12,23 +12,14 @@ pub struct Topic {
 }
 
 fn detail(headline: &Headline) -> Option<&str> {
-    headline
-        .service
-        .as_deref()
-        .or_else(|| headline.scope.unwatched_cause())
+    headline.service.as_deref().or_else(|| headline.scope.unwatched_cause())
 }
 
 impl Topic {
-    pub const DOWN: Self = Self {
-        kind: IncidentKind::Down,
-        service: None,
-    };
+    pub const DOWN: Self = Self { kind: IncidentKind::Down, service: None };
 
     pub fn of(headline: &Headline) -> Self {
-        Self {
-            kind: headline.kind,
-            service: detail(headline).map(Into::into),
-        }
+        Self { kind: headline.kind, service: detail(headline).map(Into::into) }
     }
 
     /// Returns the symptom that a host has, or is about to have.

@@ -27,10 +27,7 @@ pub(super) struct EarlierLists(HashMap<Key, Vec<usize>>);
 
 impl EarlierLists {
     pub fn new(before: &Listed, wanted: &[Arc<TargetSource>]) -> Self {
-        let wanted: HashSet<_> = wanted
-            .iter()
-            .map(|source| Key::Source(source.id()))
-            .collect();
+        let wanted: HashSet<_> = wanted.iter().map(|source| Key::Source(source.id())).collect();
         let mut lists = HashMap::<_, Vec<_>>::new();
         for (index, (source, _)) in before.lists.iter().enumerate() {
             let [id, similar @ ..] = keys(source);
@@ -44,11 +41,6 @@ impl EarlierLists {
     }
 
     pub fn replaced_by(&self, source: &TargetSource) -> BTreeSet<usize> {
-        keys(source)
-            .iter()
-            .filter_map(|key| self.0.get(key))
-            .flatten()
-            .copied()
-            .collect()
+        keys(source).iter().filter_map(|key| self.0.get(key)).flatten().copied().collect()
     }
 }

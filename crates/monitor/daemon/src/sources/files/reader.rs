@@ -115,9 +115,7 @@ impl Reader {
         }
         let wanted = lock(&self.wanted).clone();
         self.set_files(&wanted, &[]);
-        self.metrics
-            .files
-            .set_emptied(wanted.group(), self.id, Vec::new());
+        self.metrics.files.set_emptied(wanted.group(), self.id, Vec::new());
         // Only now has this thread saved its last list.
         self.saved.remove_unfollowed();
     }
@@ -188,22 +186,15 @@ impl Reader {
     /// Reports and saves which lists have lost all their targets.
     fn report_emptied(&mut self, wanted: &TargetSource) {
         let lists = self.known.iter().map(|(file, known)| {
-            (
-                file.display().to_string(),
-                known.listing.as_deref().map(Listing::count),
-            )
+            (file.display().to_string(), known.listing.as_deref().map(Listing::count))
         });
         let empty = self
             .known
             .iter()
             .filter_map(|(file, known)| (known.listing.as_deref()?.count() == 0).then_some(file));
-        let emptied = self
-            .emptied
-            .get_or_insert_with(|| self.saved.read_emptied(wanted, empty));
+        let emptied = self.emptied.get_or_insert_with(|| self.saved.read_emptied(wanted, empty));
         let is_changed = emptied.update(lists.collect(), SystemTime::now());
-        self.metrics
-            .files
-            .set_emptied(wanted.group(), self.id, emptied.times());
+        self.metrics.files.set_emptied(wanted.group(), self.id, emptied.times());
         if is_changed {
             self.saved.save_emptied(wanted, emptied);
         }
@@ -211,23 +202,14 @@ impl Reader {
 
     /// Delivers what is known now.
     fn deliver(&self) {
-        let listings = self
-            .known
-            .values()
-            .filter_map(|known| known.listing.clone());
+        let listings = self.known.values().filter_map(|known| known.listing.clone());
         let listings = SourceState {
             listings: listings.collect(),
-            progress: if self.is_complete {
-                ReadProgress::Complete
-            } else {
-                ReadProgress::Failed
-            },
+            progress: if self.is_complete { ReadProgress::Complete } else { ReadProgress::Failed },
         };
         self.listings.send_if_modified(|all| {
             // It is not there any more if a reload removed the source.
-            let Some(current) = all
-                .get_mut(&self.id)
-                .filter(|current| **current != listings)
+            let Some(current) = all.get_mut(&self.id).filter(|current| **current != listings)
             else {
                 return false;
             };

@@ -27,11 +27,7 @@ impl Followed {
         fs::write(&config, text).unwrap();
         let wanted = config::load(&config, &[]).unwrap().sources;
         let files = follow(&wanted, folder.path()).await;
-        Self {
-            folder,
-            wanted,
-            files,
-        }
+        Self { folder, wanted, files }
     }
 
     fn path(&self, file: &str) -> PathBuf {
@@ -41,20 +37,13 @@ impl Followed {
     /// Waits until the files list as many sets of targets as this.
     async fn until(&mut self, what: &str, sets: usize) {
         let count = |files: &Files, wanted: &[Arc<TargetSource>]| {
-            let listed = files
-                .listed(wanted, &Fleet::default(), &Listed::default())
-                .lists;
-            listed
-                .iter()
-                .map(|(_, listing)| listing.count())
-                .sum::<usize>()
+            let listed = files.listed(wanted, &Fleet::default(), &Listed::default()).lists;
+            listed.iter().map(|(_, listing)| listing.count()).sum::<usize>()
         };
         let deadline = Instant::now() + Duration::from_secs(20);
         while count(&self.files, &self.wanted) != sets {
             let changed = timeout_at(deadline.into(), self.files.changed()).await;
-            changed
-                .unwrap_or_else(|_| panic!("{what}: not noticed"))
-                .unwrap();
+            changed.unwrap_or_else(|_| panic!("{what}: not noticed")).unwrap();
         }
     }
 }
@@ -96,18 +85,14 @@ async fn changes_of_a_file_are_noticed() {
 
     fs::write(&one, "- targets: [").unwrap();
     fs::write(followed.path("two.yml"), targets(2)).unwrap();
-    followed
-        .until("another file, and the broken one keeps its targets", 5)
-        .await;
+    followed.until("another file, and the broken one keeps its targets", 5).await;
     let new = followed.path("new");
     fs::write(&new, targets(7)).unwrap();
     fs::rename(new, &one).unwrap();
     followed.until("a file that is replaced", 9).await;
     fs::write(&one, "").unwrap();
     fs::remove_file(followed.path("two.yml")).unwrap();
-    followed
-        .until("a file that is gone, and an empty one is broken", 7)
-        .await;
+    followed.until("a file that is gone, and an empty one is broken", 7).await;
     fs::write(&one, "[]").unwrap();
     followed.until("an empty list", 0).await;
 }
@@ -157,19 +142,13 @@ async fn file_removed_before_a_start_has_no_targets() {
     let (next, _files) = start(&[]).await;
     until_saved(next.path(), 0).await;
 
-    fs::rename(
-        followed.path("one.yml"),
-        followed.folder.path().join("gone"),
-    )
-    .unwrap();
+    fs::rename(followed.path("one.yml"), followed.folder.path().join("gone")).unwrap();
     let (next, files) = start(&followed.wanted).await;
     until_saved(next.path(), 1).await;
     fs::write(followed.path("one.yml"), "- targets: [").unwrap();
     fs::write(followed.path("three.yml"), targets(3)).unwrap();
     followed.files = files;
-    followed
-        .until("a broken file in its place has no targets", 5)
-        .await;
+    followed.until("a broken file in its place has no targets", 5).await;
 }
 
 #[tokio::test]
@@ -230,10 +209,8 @@ async fn list_server(answer: Arc<Mutex<Option<String>>>) -> String {
             let _ = stream.read(&mut request).await;
             let body = answer.lock().unwrap().clone();
             if let Some(body) = body {
-                let head = format!(
-                    "Content-Type: application/json\r\nContent-Length: {}",
-                    body.len()
-                );
+                let head =
+                    format!("Content-Type: application/json\r\nContent-Length: {}", body.len());
                 let answer = format!("HTTP/1.1 200 OK\r\n{head}\r\n\r\n{body}");
                 let _ = stream.write_all(answer.as_bytes()).await;
             }
@@ -244,9 +221,8 @@ async fn list_server(answer: Arc<Mutex<Option<String>>>) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn last_list_of_a_web_server_outlives_a_restart() {
-    let answer = Arc::new(Mutex::new(Some(
-        r#"[{"targets": ["192.0.2.1", "192.0.2.2"]}]"#.to_owned(),
-    )));
+    let answer =
+        Arc::new(Mutex::new(Some(r#"[{"targets": ["192.0.2.1", "192.0.2.2"]}]"#.to_owned())));
     let url = list_server(answer.clone()).await;
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("hp.yml");
@@ -256,9 +232,7 @@ async fn last_list_of_a_web_server_outlives_a_restart() {
     let wanted = config::load(&file, &[]).unwrap().sources;
     let follow = || async {
         let files = follow(&wanted, folder.path()).await;
-        let listed = files
-            .listed(&wanted, &Fleet::default(), &Listed::default())
-            .lists;
+        let listed = files.listed(&wanted, &Fleet::default(), &Listed::default()).lists;
         let targets = listed.iter().map(|(_, listing)| listing.count()).sum();
         (files, targets)
     };
@@ -275,17 +249,7 @@ async fn last_list_of_a_web_server_outlives_a_restart() {
     let error = read.await.unwrap().unwrap_err().to_string();
     assert_eq!(error, "url:1:3: not JSON: key must be a string");
     *answer.lock().unwrap() = Some("[]".to_owned());
-    let changed = timeout_at(
-        (Instant::now() + Duration::from_secs(20)).into(),
-        files.changed(),
-    );
+    let changed = timeout_at((Instant::now() + Duration::from_secs(20)).into(), files.changed());
     changed.await.expect("the next answer counts").unwrap();
-    assert_eq!(
-        files
-            .listed(&wanted, &Fleet::default(), &Listed::default())
-            .lists[0]
-            .1
-            .count(),
-        0
-    );
+    assert_eq!(files.listed(&wanted, &Fleet::default(), &Listed::default()).lists[0].1.count(), 0);
 }

@@ -14,10 +14,8 @@ impl SavedLists {
         source: &TargetSource,
         empty: impl Iterator<Item = &'a PathBuf>,
     ) -> EmptiedLists {
-        let emptied = empty.filter(|list| {
-            self.read(source, list)
-                .is_some_and(|targets| targets.count() > 0)
-        });
+        let emptied =
+            empty.filter(|list| self.read(source, list).is_some_and(|targets| targets.count() > 0));
         EmptiedLists::with_targets(emptied.map(|list| list.display().to_string()))
     }
 }

@@ -34,19 +34,12 @@ fn downtime(hosts: &[&str], minutes: Range<u64>) -> [u64; 2] {
         b'x' => Some(State::Dead),
         _ => None,
     };
-    let mut bytes = Record::Start {
-        at: START,
-        known_until: 0,
-    }
-    .encode()
-    .unwrap();
+    let mut bytes = Record::Start { at: START, known_until: 0 }.encode().unwrap();
     for minute in 0..12_usize {
         let (time, mut targets) = (START + minute as u64 * MINUTE, Vec::new());
         for host in 0..hosts.len() {
-            let subject = Subject::Target(TargetId {
-                group: "web".into(),
-                target: host.to_string().into(),
-            });
+            let subject =
+                Subject::Target(TargetId { group: "web".into(), target: host.to_string().into() });
             let mut record = |change, cause: &str| {
                 let event = PastEvent::with_text(1, time, &subject, change, cause);
                 bytes.extend(Record::Event(event).encode().unwrap());
@@ -66,34 +59,20 @@ fn downtime(hosts: &[&str], minutes: Range<u64>) -> [u64; 2] {
         }
         let fleet = Arc::new(Fleet::of_group("web", targets));
         for (index, _) in fleet.iter() {
-            let verdict = Verdict::new(
-                state(index.get(), minute).unwrap(),
-                &Cause::Answers,
-                Moment(1),
-            );
+            let verdict =
+                Verdict::new(state(index.get(), minute).unwrap(), &Cause::Answers, Moment(1));
             live.published.verdicts.set(index, verdict);
         }
         live.fleet.store(fleet.clone());
         // The roster follows the events with a delay.
-        let members = Listing {
-            fleet,
-            maintenance: None,
-        };
-        members
-            .record(&roster::folder(&folder), 1 << 20, time + 250)
-            .unwrap();
+        let members = Listing { fleet, maintenance: None };
+        members.record(&roster::folder(&folder), 1 << 20, time + 250).unwrap();
     }
-    live.extensions
-        .board::<HistoryBoard>()
-        .has_begun
-        .store(true, Relaxed);
+    live.extensions.board::<HistoryBoard>().has_begun.store(true, Relaxed);
     let (file, now) = (folder.join(format!("{START}.events")), START + 60 * MINUTE);
     fs::create_dir_all(&folder).unwrap();
     fs::write(&file, bytes).unwrap();
-    fs::File::open(file)
-        .unwrap()
-        .set_modified(UNIX_EPOCH + Duration::from_millis(now))
-        .unwrap();
+    fs::File::open(file).unwrap().set_modified(UNIX_EPOCH + Duration::from_millis(now)).unwrap();
 
     let (snapshot, mut sum) = (live.snapshot(), Availability::default());
     let window = START + minutes.start * MINUTE..START + minutes.end * MINUTE;

@@ -29,34 +29,16 @@ fn event(
     change: [Option<State>; 2],
     cause: &Cause,
 ) -> Record {
-    let target = TargetId {
-        group: "web".into(),
-        target: host.into(),
-    };
+    let target = TargetId { group: "web".into(), target: host.into() };
     let subject = match service {
-        Some(name) => Subject::Service(ServiceId {
-            target,
-            service: name.into(),
-        }),
+        Some(name) => Subject::Service(ServiceId { target, service: name.into() }),
         None => Subject::Target(target),
     };
-    Record::Event(PastEvent::new(
-        1,
-        START + 1_000 * second,
-        &subject,
-        change,
-        cause,
-    ))
+    Record::Event(PastEvent::new(1, START + 1_000 * second, &subject, change, cause))
 }
 
 fn api(second: u64, host: &str, from: State, to: State) -> Record {
-    event(
-        second,
-        host,
-        Some("api"),
-        [Some(from), Some(to)],
-        &Cause::SessionEnded,
-    )
+    event(second, host, Some("api"), [Some(from), Some(to)], &Cause::SessionEnded)
 }
 
 /// Returns the seconds up, down and unknown of `api` on each host that counts, in a record of 1,000
@@ -65,45 +47,25 @@ fn report(records: Vec<Record>) -> Vec<(String, [u64; 3])> {
     let storage = tempfile::tempdir().unwrap();
     let folder = storage.path().join("events");
     let live = Live::new(Table::in_memory(5).unwrap().into(), 3, 1);
-    let hosts = ["a", "b", "c"].map(|name| {
-        Some(Target {
-            name: Name::Given(name.into()),
-            ..Target::default()
-        })
-    });
+    let hosts = ["a", "b", "c"]
+        .map(|name| Some(Target { name: Name::Given(name.into()), ..Target::default() }));
     let mut fleet = Fleet::of_group("web", hosts.into_iter().collect());
     for number in 0..2 {
-        let policy = SessionPolicy {
-            timeout: 1,
-            interval: 1,
-            critical_after: 2,
-        };
+        let policy = SessionPolicy { timeout: 1, interval: 1, critical_after: 2 };
         let service = Service::new(TargetIndex(number), "api".into(), [0; 2], policy);
         fleet.services.push(Some(service));
         let up = Verdict::new(State::Up, &Cause::Beats, Moment(1));
-        live.published
-            .service_verdicts
-            .set(ServiceIndex(number), up);
+        live.published.service_verdicts.set(ServiceIndex(number), up);
     }
     let fleet = Arc::new(fleet);
     live.fleet.store(fleet.clone());
-    let members = Listing {
-        fleet,
-        maintenance: None,
-    };
-    members
-        .record(&roster::folder(&folder), 1 << 20, START)
-        .unwrap();
+    let members = Listing { fleet, maintenance: None };
+    members.record(&roster::folder(&folder), 1 << 20, START).unwrap();
     let board = live.extensions.board::<HistoryBoard>();
     board.has_begun.store(true, Relaxed);
-    let start = Record::Start {
-        at: START,
-        known_until: 0,
-    };
+    let start = Record::Start { at: START, known_until: 0 };
     let records = std::iter::once(start).chain(records);
-    let bytes: Vec<_> = records
-        .flat_map(|record| record.encode().unwrap())
-        .collect();
+    let bytes: Vec<_> = records.flat_map(|record| record.encode().unwrap()).collect();
     let file = folder.join(format!("{START}.events"));
     fs::create_dir_all(&folder).unwrap();
     fs::write(&file, bytes).unwrap();
@@ -119,10 +81,7 @@ fn report(records: Vec<Record>) -> Vec<(String, [u64; 3])> {
     for cohort in history.cohorts(&snapshot) {
         let sum = cohort.periods[0].availability;
         let seconds = [sum.up, sum.down, sum.unknown].map(|time| time / 1_000);
-        let hosts = cohort
-            .targets
-            .iter()
-            .map(|&host| history.numbers().id(host));
+        let hosts = cohort.targets.iter().map(|&host| history.numbers().id(host));
         rows.extend(hosts.map(|id| (id.target.to_string(), seconds)));
     }
     rows.sort();
@@ -140,10 +99,7 @@ fn only_the_service_counts_and_only_on_its_hosts() {
         api(110, "a", State::Critical, State::Dead),
         api(140, "a", State::Dead, State::Up),
     ]);
-    assert_eq!(
-        rows,
-        [("a".into(), [960, 40, 0]), ("b".into(), [1_000, 0, 0])]
-    );
+    assert_eq!(rows, [("a".into(), [960, 40, 0]), ("b".into(), [1_000, 0, 0])]);
 }
 
 #[test]
@@ -160,13 +116,7 @@ fn service_behind_a_dead_parent_is_down() {
 fn service_counts_from_its_addition_to_its_removal() {
     let added = [None, Some(State::Pending)];
     let rows = report(vec![
-        event(
-            200,
-            "c",
-            Some("api"),
-            [Some(State::Up), None],
-            &Cause::Removed,
-        ),
+        event(200, "c", Some("api"), [Some(State::Up), None], &Cause::Removed),
         event(600, "a", Some("api"), added, &Cause::NoResult),
         event(600, "b", None, added, &Cause::Discovered),
         event(600, "b", Some("api"), added, &Cause::NoResult),
@@ -181,10 +131,7 @@ fn service_counts_from_its_addition_to_its_removal() {
 
 #[test]
 fn service_that_left_while_the_monitor_was_stopped_counts_until_the_stop() {
-    let restart = Record::Start {
-        at: START + 400_000,
-        known_until: START + 300_000,
-    };
+    let restart = Record::Start { at: START + 400_000, known_until: START + 300_000 };
     let rows = report(vec![api(100, "c", State::Up, State::Dead), restart]);
     assert_eq!(rows[2], ("c".into(), [100, 200, 0]));
 }

@@ -28,24 +28,16 @@ fn monitor(own: usize, since: u64, events: &[u8]) -> Monitor {
         ..Monitor::new(own, 2)
     };
     let targets = (0..FLEET).map(|host| {
-        Some(Target {
-            name: Name::Given(host.to_string().into()),
-            ..Target::default()
-        })
+        Some(Target { name: Name::Given(host.to_string().into()), ..Target::default() })
     });
     let fleet = Fleet::of_group("web", targets.collect());
     monitor.live.fleet.store(fleet.into());
     monitor.record_roster(monitor.known_until);
-    let start = Record::Start {
-        at: monitor.known_until,
-        known_until: 0,
-    };
+    let start = Record::Start { at: monitor.known_until, known_until: 0 };
     let mut file = monitor.file();
-    file.write_all(&[&start.encode().unwrap(), events].concat())
-        .unwrap();
+    file.write_all(&[&start.encode().unwrap(), events].concat()).unwrap();
     monitor.known_until = START + 200 * SECOND;
-    file.set_modified(UNIX_EPOCH + Duration::from_millis(monitor.known_until))
-        .unwrap();
+    file.set_modified(UNIX_EPOCH + Duration::from_millis(monitor.known_until)).unwrap();
 
     let topic = monitor.live.extensions.board::<HistoryTopic>();
     topic.join(&membership(own));
@@ -57,22 +49,13 @@ fn monitor(own: usize, since: u64, events: &[u8]) -> Monitor {
 }
 
 fn membership(own: usize) -> Membership {
-    let member = |name: &str| Member {
-        name: name.into(),
-        host: name.into(),
-        port: 1,
-        weight: 1,
-    };
+    let member = |name: &str| Member { name: name.into(), host: name.into(), port: 1, weight: 1 };
     Membership {
         members: vec![member("a"), member("b")],
         own,
         listen: None,
         keys: watch::Sender::default(),
-        rules: VotingRules {
-            monitors: 2,
-            observers: 2,
-            quorum: Quorum::Majority,
-        },
+        rules: VotingRules { monitors: 2, observers: 2, quorum: Quorum::Majority },
         leader: LeaderChoice::Gossip,
         is_standby: false,
     }
@@ -84,10 +67,8 @@ fn outage() -> Vec<u8> {
     let returns = (0..RETURNING).map(|host| (host, 60, [State::Dead, State::Up]));
     let records = deaths.chain(returns).zip(START * 1_000..);
     let records = records.map(|((host, second, change), id)| {
-        let subject = Subject::Target(TargetId {
-            group: "web".into(),
-            target: host.to_string().into(),
-        });
+        let subject =
+            Subject::Target(TargetId { group: "web".into(), target: host.to_string().into() });
         let time = START + second * SECOND;
         let event = PastEvent::with_text(id, time, &subject, change.map(Some), "");
         Record::Event(event).encode().unwrap()
@@ -127,16 +108,11 @@ fn outage_of_a_large_fleet_is_copied_with_one_part_before_each_ballot() {
         }
     }
     let copies = copies::list(&monitors[1].events()).unwrap();
-    assert!(
-        copies.len() >= 2 && full_parts > copies.len(),
-        "{full_parts} parts of {copies:?}"
-    );
+    assert!(copies.len() >= 2 && full_parts > copies.len(), "{full_parts} parts of {copies:?}");
     let report = monitors[1].report(&(START..START + 100 * SECOND));
     let lasting = |seconds| {
         let hosts = report.values();
-        hosts
-            .filter(|host| (host.outages, host.down) == (1, seconds * SECOND))
-            .count() as u64
+        hosts.filter(|host| (host.outages, host.down) == (1, seconds * SECOND)).count() as u64
     };
     assert_eq!([30, 70].map(lasting), [RETURNING, FLEET - RETURNING]);
 }

@@ -74,8 +74,5 @@ fn long_text_is_written_in_chunks() {
     text.finish().unwrap();
     let (last, whole) = chunks.0.split_last().unwrap();
     assert!(whole.len() > 10 && *last > 0);
-    assert!(
-        whole.iter().all(|len| (CHUNK..CHUNK + 100).contains(len)),
-        "{whole:?}"
-    );
+    assert!(whole.iter().all(|len| (CHUNK..CHUNK + 100).contains(len)), "{whole:?}");
 }

@@ -55,11 +55,7 @@ struct Monitor {
 fn fleet(probe: Probe) -> Arc<Fleet> {
     let mut sets = LabelSets::default();
     let target = |host: u32| {
-        let labels = [
-            ("rack", host % SITE / RACK),
-            ("role", host % 4),
-            ("site", host / SITE),
-        ];
+        let labels = [("rack", host % SITE / RACK), ("role", host % 4), ("site", host / SITE)];
         let labels = labels.map(|(name, value)| (name.into(), value.to_string().into()));
         Some(Target {
             name: Name::Given(host.to_string().into()),
@@ -79,18 +75,13 @@ fn live(fleet: Arc<Fleet>, paths: u8) -> Live {
     let live = Live::new(Table::in_memory(hosts as u32).unwrap().into(), hosts, paths);
     live.fleet.store(fleet);
     for host in (0..hosts as u32).map(TargetIndex) {
-        live.published
-            .verdicts
-            .set(host, Verdict::new(State::Up, &Cause::Beats, Moment(0)));
+        live.published.verdicts.set(host, Verdict::new(State::Up, &Cause::Beats, Moment(0)));
     }
     live
 }
 
 fn locale() -> Locale {
-    Locale {
-        zone: TimeZone::UTC,
-        url: String::new(),
-    }
+    Locale { zone: TimeZone::UTC, url: String::new() }
 }
 
 impl Monitor {
@@ -126,9 +117,7 @@ impl Monitor {
         let row = &observed.table.rows()[index];
         let seq = row.open();
         let path = seq % u32::from(self.paths);
-        let flow = mix(mix(self.seed << 32
-            | u64::from(host) << 8
-            | u64::from(path)));
+        let flow = mix(mix(self.seed << 32 | u64::from(host) << 8 | u64::from(path)));
         let (percent, millis) = match fault {
             Fault::Reroute if host < SITE => (0, 127),
             Fault::Rack(percent) if host < RACK => (percent, 86),
@@ -140,9 +129,7 @@ impl Monitor {
         let random = mix(mix(flow ^ self.seconds));
         // All hosts lose 0.1 %.
         let is_lost = random % 1_000 < (10 * percent).max(1);
-        observed
-            .target_states
-            .record_loss(index, is_lost.into(), !is_lost, LossPolicy::default());
+        observed.target_states.record_loss(index, is_lost.into(), !is_lost, LossPolicy::default());
         if is_lost {
             observed.paths.record_miss(index, path);
         } else {
@@ -165,8 +152,7 @@ impl Monitor {
         let (uptime, time) = (Duration::from_secs(self.seconds), self.seconds * 1_000);
         let (live, settings) = (&self.live, &self.settings);
         let overview = live.overview();
-        self.gray
-            .refresh(live, &overview, settings, self.started + uptime, time);
+        self.gray.refresh(live, &overview, settings, self.started + uptime, time);
         let changes = self.tracker.step(&Step {
             view: &LiveView::new(overview, live, &self.gray, &self.unwatched, time, uptime),
             settings,
@@ -179,11 +165,7 @@ impl Monitor {
     }
 
     fn restart(&mut self, has_crashed: bool) -> &mut Self {
-        let save = if has_crashed {
-            GrayFailures::save
-        } else {
-            GrayFailures::save_last
-        };
+        let save = if has_crashed { GrayFailures::save } else { GrayFailures::save_last };
         let time = self.seconds * 1_000;
         let json = serde_json::to_string(&save(&self.gray, &self.live, time)).unwrap();
         self.live = live(self.live.fleet.load_full(), self.paths);
@@ -196,11 +178,7 @@ impl Monitor {
     /// Returns the only incident that has ever opened.
     #[track_caller]
     fn incident(&self) -> Arc<Incident> {
-        let opened: Vec<_> = self
-            .opened
-            .iter()
-            .map(|incident| &incident.summary)
-            .collect();
+        let opened: Vec<_> = self.opened.iter().map(|incident| &incident.summary).collect();
         assert_eq!(opened.len(), 1, "seed {}: {opened:?}", self.seed);
         self.tracker.open().remove(0)
     }
@@ -210,11 +188,7 @@ impl Monitor {
     fn hold(&mut self, minutes: u64, fault: Fault) -> Arc<Incident> {
         for _ in 0..minutes {
             let incident = self.pass(MINUTE, fault).incident();
-            assert_eq!(
-                incident.eased, None,
-                "seed {}: {}",
-                self.seed, incident.summary
-            );
+            assert_eq!(incident.eased, None, "seed {}: {}", self.seed, incident.summary);
         }
         self.incident()
     }
@@ -222,10 +196,7 @@ impl Monitor {
 
 #[track_caller]
 fn assert_near(time: u64, seconds: u64) {
-    assert!(
-        time.abs_diff(seconds * 1_000) < 60_000,
-        "{time} ms is not near {seconds} s"
-    );
+    assert!(time.abs_diff(seconds * 1_000) < 60_000, "{time} ms is not near {seconds} s");
 }
 
 const REROUTE: &str = "site=0: round trips take 127 ms instead of the usual 86 ms, since 00:06 UTC (200 of 200 hosts)";
@@ -234,16 +205,11 @@ const REROUTE: &str = "site=0: round trips take 127 ms instead of the usual 86 m
 fn reroute_is_a_warning_with_its_true_start_and_end() {
     let mut monitor = Monitor::new(Probe::Icmp, 1, 0);
     let incident = monitor.pass(10 * MINUTE, Fault::Reroute).incident();
-    assert_eq!(
-        (&*incident.summary, incident.headline.severity),
-        (REROUTE, Severity::Warning)
-    );
+    assert_eq!((&*incident.summary, incident.headline.severity), (REROUTE, Severity::Warning));
     let incident = monitor.pass(7 * MINUTE, Fault::None).incident();
     assert_eq!(
         incident.summary,
-        REROUTE
-            .replace("since 00:06", "from 00:06 UTC to 00:16")
-            .replace("take", "took")
+        REROUTE.replace("since 00:06", "from 00:06 UTC to 00:16").replace("take", "took")
     );
     assert_eq!(incident.note, "recovered at 00:16 UTC");
 }
@@ -252,10 +218,7 @@ fn reroute_is_a_warning_with_its_true_start_and_end() {
 fn loss_incident_names_its_breaks_and_a_delay_far_above_the_usual_one() {
     let mut monitor = Monitor::new(Probe::Icmp, 1, 0);
     let unbroken = monitor.pass(7 * MINUTE, Fault::Site(5, 86)).incident();
-    assert_eq!(
-        unbroken.summary,
-        "site=0 loses 5 % of pings, since 00:06 UTC (200 of 200 hosts)"
-    );
+    assert_eq!(unbroken.summary, "site=0 loses 5 % of pings, since 00:06 UTC (200 of 200 hosts)");
     monitor
         .pass(6 * MINUTE, Fault::None)
         .pass(7 * MINUTE, Fault::Site(4, 86))
@@ -294,10 +257,7 @@ fn restart_does_not_learn_a_rise_as_usual() {
     for (seconds, has_crashed) in [(MINUTE, true), (MINUTE, false), (0, false)] {
         let mut monitor = Monitor::new(Probe::Icmp, 1, 0);
         monitor.pass(seconds, Fault::Reroute).restart(has_crashed);
-        assert_eq!(
-            monitor.pass(6 * MINUTE, Fault::Reroute).incident().summary,
-            REROUTE
-        );
+        assert_eq!(monitor.pass(6 * MINUTE, Fault::Reroute).incident().summary, REROUTE);
     }
 }
 
@@ -309,18 +269,13 @@ fn delay_that_stays_becomes_usual_and_never_recovers() {
         let incident = monitor.pass(30, Fault::Reroute).incident();
         assert!(!incident.note.contains("recover"), "{}", incident.note);
     }
-    assert_eq!(
-        monitor.incident().summary,
-        format!("{REROUTE}; the new delay now counts as usual")
-    );
+    assert_eq!(monitor.incident().summary, format!("{REROUTE}; the new delay now counts as usual"));
 }
 
 #[test]
 fn delay_that_ends_just_before_it_would_be_usual_recovers() {
     let mut monitor = Monitor::new(Probe::Icmp, 1, 0);
-    monitor
-        .pass(63 * MINUTE, Fault::Reroute)
-        .pass(7 * MINUTE, Fault::None);
+    monitor.pass(63 * MINUTE, Fault::Reroute).pass(7 * MINUTE, Fault::None);
     assert_eq!(monitor.incident().note, "recovered at 01:09 UTC");
 }
 
@@ -328,10 +283,8 @@ fn delay_that_ends_just_before_it_would_be_usual_recovers() {
 fn bad_member_of_a_bundle_is_one_incident_with_its_true_start_and_end() {
     for seed in 0..2 {
         for (paths, percent) in [(1, 20), (4, 20), (4, 100)] {
-            let (mut monitor, fault) = (
-                Monitor::new(Probe::Heartprobe, paths, seed),
-                Fault::Member(percent),
-            );
+            let (mut monitor, fault) =
+                (Monitor::new(Probe::Heartprobe, paths, seed), Fault::Member(percent));
             let start = monitor.seconds;
             let incident = monitor.pass(2 * MINUTE, fault).hold(20, fault);
             let summary = &incident.summary;
@@ -354,17 +307,8 @@ fn heavy_loss_of_a_part_of_a_site_is_not_diluted() {
     for (fault, hosts) in [(Fault::Rack(25), RACK), (Fault::Role(18), SITE / 4)] {
         let mut monitor = Monitor::new(Probe::Heartprobe, 1, 0);
         let incident = monitor.pass(2 * MINUTE, fault).hold(5, fault);
-        let found = (
-            incident.peak,
-            incident.headline.total,
-            incident.headline.severity,
-        );
-        assert_eq!(
-            found,
-            (hosts, hosts, Severity::Critical),
-            "{}",
-            incident.summary
-        );
+        let found = (incident.peak, incident.headline.total, incident.headline.severity);
+        assert_eq!(found, (hosts, hosts, Severity::Critical), "{}", incident.summary);
     }
 }
 
@@ -375,9 +319,7 @@ fn web_servers_fail_requests_under_the_usual_labels() {
         (Probe::Tls, ["fails", "requests,"]),
         (Probe::Tcp, ["loses", "pings,"]),
     ] {
-        let incident = Monitor::new(probe, 1, 0)
-            .pass(2 * MINUTE, Fault::Rack(25))
-            .incident();
+        let incident = Monitor::new(probe, 1, 0).pass(2 * MINUTE, Fault::Rack(25)).incident();
         let summary: Vec<_> = incident.summary.split(' ').collect();
         assert_eq!([summary[1], summary[5]], words, "{summary:?}");
         assert!(incident.headline.cause.ends_with("% of pings"));
@@ -389,16 +331,9 @@ fn steady_loss_of_a_rack_is_one_warning_that_outlasts_a_restart() {
     for seed in 0..3 {
         let (mut monitor, fault) = (Monitor::new(Probe::Heartprobe, 1, seed), Fault::Rack(3));
         let start = monitor.seconds;
-        let incident = monitor
-            .pass(15 * MINUTE, fault)
-            .restart(false)
-            .hold(30, fault);
+        let incident = monitor.pass(15 * MINUTE, fault).restart(false).hold(30, fault);
         assert_eq!(incident.headline.severity, Severity::Warning);
-        assert!(
-            incident.summary.starts_with("rack=0,site=0 loses "),
-            "{}",
-            incident.summary
-        );
+        assert!(incident.summary.starts_with("rack=0,site=0 loses "), "{}", incident.summary);
         if !incident.summary.contains("pings, noticed at ") {
             assert_near(incident.headline.since, start);
         }

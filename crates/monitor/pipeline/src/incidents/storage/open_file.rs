@@ -13,10 +13,7 @@ use super::{FILE, OpenIncidents};
 use crate::compat::MAX_AGE_OF_BASE;
 
 /// A newer version of [`FILE`], with the same [`IncidentOutline`].
-const NEWER: Supplement = Supplement {
-    name: "open-newer",
-    most_bytes: FILE.most_bytes,
-};
+const NEWER: Supplement = Supplement { name: "open-newer", most_bytes: FILE.most_bytes };
 
 /// What decides about pages. Every change of it replaces the file, for releases that read no other.
 #[derive(Debug, PartialEq, Eq)]
@@ -36,11 +33,7 @@ impl IncidentOutline {
             let id = headline.id.clone();
             (id, headline.severity, headline.wave, incident.affected)
         });
-        Self {
-            revision,
-            is_changing,
-            incidents: incidents.collect(),
-        }
+        Self { revision, is_changing, incidents: incidents.collect() }
     }
 }
 

@@ -26,8 +26,7 @@ impl LiveView<'_> {
     }
 
     fn dead_services(&self, host: TargetIndex) -> impl Iterator<Item = (Verdict, &Service)> {
-        self.services(host)
-            .filter(|(verdict, _)| verdict.state() == State::Dead)
+        self.services(host).filter(|(verdict, _)| verdict.state() == State::Dead)
     }
 
     pub(super) fn lacks_verdict(&self, host: TargetIndex, service: &str) -> bool {
@@ -40,12 +39,8 @@ impl LiveView<'_> {
 
     /// Returns whether a host without pings is only another address of a host that is up.
     pub(super) fn is_second_address(&self, host: TargetIndex) -> bool {
-        self.overview
-            .reading(host)
-            .is_some_and(|reading| !reading.class.pinged)
-            && self
-                .services(host)
-                .all(|(_, service)| self.is_up_at_another_address(service))
+        self.overview.reading(host).is_some_and(|reading| !reading.class.pinged)
+            && self.services(host).all(|(_, service)| self.is_up_at_another_address(service))
     }
 
     /// Returns whether a namesake has this service up, under the boot of this host's own pongs.
@@ -83,14 +78,10 @@ impl LiveView<'_> {
 
     fn is_excused(&self, service: &Service) -> bool {
         let fleet = &self.overview.fleet;
-        let mut windows = self
-            .windows
-            .iter()
-            .filter(|window| window.service() == Some(&service.name));
+        let mut windows =
+            self.windows.iter().filter(|window| window.service() == Some(&service.name));
         windows.any(|window| {
-            fleet
-                .host_of(service)
-                .is_some_and(|host| window.lists(fleet.key_of(host)))
+            fleet.host_of(service).is_some_and(|host| window.lists(fleet.key_of(host)))
         })
     }
 
@@ -112,26 +103,21 @@ impl LiveView<'_> {
 
     /// Returns the condition of a live host with dead services; `None` if all of these are excused.
     pub(super) fn of_services(&self, host: TargetIndex) -> Option<HostCondition> {
-        let dead: Vec<_> = self
-            .dead_services(host)
-            .filter(|(_, service)| !self.is_excused(service))
-            .collect();
+        let dead: Vec<_> =
+            self.dead_services(host).filter(|(_, service)| !self.is_excused(service)).collect();
         let &(verdict, service) = dead.iter().max_by_key(|(verdict, _)| verdict.since())?;
-        let is_overdue = self
-            .services(host)
-            .any(|(other, _)| other.bare_cause() == Cause::BeatsOverdue);
-        Some(
-            if is_overdue && self.overview.own.age(verdict.since()) < SIBLING_WAIT {
-                HostCondition::Unknown
-            } else if dead.len() > 1 {
-                HostCondition::Symptom(self.symptom(IncidentKind::Zombie, Some(verdict)))
-            } else {
-                HostCondition::Symptom(Symptom {
-                    service: Some(service.name.clone()),
-                    ..self.symptom(IncidentKind::Service, Some(verdict))
-                })
-            },
-        )
+        let is_overdue =
+            self.services(host).any(|(other, _)| other.bare_cause() == Cause::BeatsOverdue);
+        Some(if is_overdue && self.overview.own.age(verdict.since()) < SIBLING_WAIT {
+            HostCondition::Unknown
+        } else if dead.len() > 1 {
+            HostCondition::Symptom(self.symptom(IncidentKind::Zombie, Some(verdict)))
+        } else {
+            HostCondition::Symptom(Symptom {
+                service: Some(service.name.clone()),
+                ..self.symptom(IncidentKind::Service, Some(verdict))
+            })
+        })
     }
 
     /// Returns whether a host is a zombie because of its reflector, port or URL.
@@ -146,9 +132,7 @@ impl LiveView<'_> {
         verdict.state() == State::Zombie
             && (verdict.bare_cause() == Cause::PortClosed
                 || self.dead_services(host).next().is_none()
-                || self
-                    .dead_services(host)
-                    .all(|(_, service)| self.is_excused(service))
+                || self.dead_services(host).all(|(_, service)| self.is_excused(service))
                     && is_refused())
     }
 
@@ -210,41 +194,28 @@ impl LiveView<'_> {
     pub(super) fn host_restart_time(&self, host: TargetIndex) -> Option<Duration> {
         let (fleet, state) = (&self.overview.fleet, self.overview.verdict(host).state());
         let class = fleet.class_of(fleet.target(host).filter(|_| state == State::Critical)?);
-        let covering = self
-            .services(host)
-            .filter(|(_, service)| !class.pinged || *service.name == *AGENT);
-        let announced = covering
-            .filter_map(|(verdict, service)| self.announced(verdict, service))
-            .max()?;
+        let covering =
+            self.services(host).filter(|(_, service)| !class.pinged || *service.name == *AGENT);
+        let announced =
+            covering.filter_map(|(verdict, service)| self.announced(verdict, service)).max()?;
         let sessions = class
             .services
             .iter()
             .filter(|_| !class.pinged)
             .map(|service| Duration::from_nanos(service.policy.limits(0).timeout));
-        sessions
-            .chain([
-                announced,
-                class.time_to_miss(class.policy.dead_after.max(2)),
-            ])
-            .max()
+        sessions.chain([announced, class.time_to_miss(class.policy.dead_after.max(2))]).max()
     }
 
     /// Returns whether the ticket for namesakes explains why a host without pings is unknown. It
     /// may be the second address of a healthy host, so it must not page as unreachable.
     pub(super) fn has_namesake_ticket(&self, host: TargetIndex) -> bool {
         let fleet = &self.overview.fleet;
-        fleet
-            .target(host)
-            .is_some_and(|target| !fleet.class_of(target).pinged)
+        fleet.target(host).is_some_and(|target| !fleet.class_of(target).pinged)
             && self
                 .services(host)
                 .any(|(_, service)| fleet.beat_sources(service).namesake.is_some())
             && !self.unwatched.is_unfit()
-            && self
-                .live
-                .extensions
-                .board::<Faults>()
-                .has_namesakes(clock::monotonic())
+            && self.live.extensions.board::<Faults>().has_namesakes(clock::monotonic())
     }
 
     /// Returns the verdict on a service whose heartbeats the monitor loses to a flood or a dead link.

@@ -33,9 +33,7 @@ impl Clustered {
         let cause = Cause::FailureReported("backup".into());
         let restored = |state| Verdict::new(state, &cause, Moment(1_000_000));
         live.published.verdicts.set(HOST, restored(host));
-        live.published
-            .service_verdicts
-            .set(SERVICE, restored(service));
+        live.published.service_verdicts.set(SERVICE, restored(service));
         let member = |number: u8| Member {
             name: format!("mon-{number}").into(),
             host: Ipv4Addr::LOCALHOST.to_string().into(),
@@ -48,11 +46,7 @@ impl Clustered {
             own: 0,
             listen: Some(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))),
             keys: watch::Sender::default(),
-            rules: VotingRules {
-                monitors: 3,
-                observers: 3,
-                quorum: Quorum::Majority,
-            },
+            rules: VotingRules { monitors: 3, observers: 3, quorum: Quorum::Majority },
             leader: LeaderChoice::Gossip,
             is_standby: false,
         };
@@ -68,19 +62,11 @@ impl Clustered {
             HOST,
             "backup".into(),
             [1, 1],
-            SessionPolicy {
-                timeout: 0,
-                interval: 0,
-                critical_after: 2,
-            },
+            SessionPolicy { timeout: 0, interval: 0, critical_after: 2 },
         ))];
         let fleet = Arc::new(fleet);
         publisher.publish(vec![Report::Fleet(fleet.clone())]);
-        Self {
-            publisher,
-            fleet,
-            commands,
-        }
+        Self { publisher, fleet, commands }
     }
 
     /// Another monitor votes on the host and its service.
@@ -88,18 +74,12 @@ impl Clustered {
         let fleet = &self.fleet;
         let host = (fleet.key_of(fleet.target(HOST).unwrap()), host.into());
         let key = fleet.service_key(fleet.service(SERVICE).unwrap());
-        let votes = [host, (key.unwrap(), service.into())].map(|(subject, held)| Vote {
-            subject,
-            state: Some(held),
-        });
+        let votes = [host, (key.unwrap(), service.into())]
+            .map(|(subject, held)| Vote { subject, state: Some(held) });
         let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
         self.publisher.receive(PeerMessage::Ballot {
             from,
-            ballot: Ballot {
-                is_complete: true,
-                votes: votes.into(),
-                ..Ballot::default()
-            },
+            ballot: Ballot { is_complete: true, votes: votes.into(), ..Ballot::default() },
             at: clock::monotonic(),
             permit,
         });
@@ -126,32 +106,27 @@ fn monitor_keeps_its_opinions_over_a_restart() {
     let mut dead = Clustered::after(State::Dead, State::Pending);
     dead.hear(1, State::Dead, State::Pending);
     dead.hear(2, State::Pending, State::Pending);
-    dead.publisher
-        .publish(vec![opinion(0, State::Critical, 2_000_000)]);
+    dead.publisher.publish(vec![opinion(0, State::Critical, 2_000_000)]);
     assert_eq!(dead.verdicts(), [State::Dead, State::Pending]);
 
     let mut failed = Clustered::after(State::Zombie, State::Dead);
     failed.hear(1, State::Up, State::Pending);
     failed.hear(2, State::Up, State::Pending);
     assert_eq!(failed.verdicts(), [State::Zombie, State::Dead]);
-    failed
-        .publisher
-        .publish(vec![opinion(0, State::Up, 2_000_000)]);
+    failed.publisher.publish(vec![opinion(0, State::Up, 2_000_000)]);
     assert_eq!(failed.verdicts(), [State::Zombie, State::Dead]);
 }
 
 #[test]
 fn host_dies_once_when_a_voter_drops_out() {
     let mut slow = Clustered::after(State::Pending, State::Pending);
-    slow.publisher
-        .publish(vec![opinion(0, State::Critical, 2_000_000)]);
+    slow.publisher.publish(vec![opinion(0, State::Critical, 2_000_000)]);
     slow.hear(1, State::Dead, State::Pending);
     slow.hear(2, State::Dead, State::Pending);
     assert_eq!(slow.verdicts()[0], State::Dead);
     let mut events = slow.publisher.live.events.subscribe();
     slow.publisher.receive(PeerMessage::Silence(2));
-    slow.publisher
-        .publish(vec![opinion(0, State::Dead, 3_000_000)]);
+    slow.publisher.publish(vec![opinion(0, State::Dead, 3_000_000)]);
     assert_eq!(Clustered::causes(&mut events), []);
     slow.hear(1, State::Up, State::Pending);
     assert_eq!(slow.verdicts()[0], State::Up);
@@ -196,8 +171,7 @@ fn silence_of_others_does_not_make_a_new_target_up() {
 #[test]
 fn monitor_that_never_received_a_service_does_not_speak_for_it() {
     let mut new = Clustered::after(State::Pending, State::Pending);
-    new.publisher
-        .publish(vec![opinion(0, State::Up, 2_000_000)]);
+    new.publisher.publish(vec![opinion(0, State::Up, 2_000_000)]);
     new.hear(1, State::Zombie, State::Dead);
     new.hear(2, State::Zombie, State::Dead);
     assert_eq!(new.verdicts(), [State::Zombie, State::Dead]);
@@ -215,13 +189,9 @@ fn monitor_that_missed_a_reported_failure_learns_of_it() {
         cause: Cause::Beats,
         at: Moment(2_000_000),
     };
-    late.publisher
-        .publish(vec![good, opinion(0, State::Up, 2_000_000)]);
+    late.publisher.publish(vec![good, opinion(0, State::Up, 2_000_000)]);
     let mut events = late.publisher.live.events.subscribe();
-    let failed = HeldState {
-        state: State::Dead,
-        is_alive: true,
-    };
+    let failed = HeldState { state: State::Dead, is_alive: true };
     late.hear(1, State::Up, State::Up);
     assert!(late.commands.try_recv().is_err(), "they agree");
     late.hear(1, State::Zombie, failed);
@@ -237,10 +207,7 @@ fn monitor_that_missed_a_reported_failure_learns_of_it() {
 
 #[test]
 fn monitor_learns_why_a_host_is_a_zombie() {
-    let failed = HeldState {
-        state: State::Dead,
-        is_alive: true,
-    };
+    let failed = HeldState { state: State::Dead, is_alive: true };
     for (service, expected) in [
         (failed, Cause::FailureReported("backup".into())),
         (State::Dead.into(), Cause::ServiceSilent("backup".into())),
@@ -266,10 +233,7 @@ fn verdict_does_not_outlast_the_last_vote_of_a_lost_monitor() {
         }],
         ..Ballot::default()
     };
-    ballot.share.by.push(Assignment {
-        observers: 1,
-        members: [1 << 8].into(),
-    });
+    ballot.share.by.push(Assignment { observers: 1, members: [1 << 8].into() });
     left.publisher.receive(PeerMessage::Ballot {
         from: 1,
         ballot,

@@ -24,19 +24,11 @@ impl Noted {
         let live = Arc::new(Live::new(Table::in_memory(2).unwrap().into(), 1, 1));
         let mut publisher = Publisher::new(live.clone(), Arc::default());
         let mut fleet = Arc::unwrap_or_clone(fleet([Some("web-5".into())].into_iter()));
-        let policy = SessionPolicy {
-            timeout: 0,
-            interval: 0,
-            critical_after: 2,
-        };
+        let policy = SessionPolicy { timeout: 0, interval: 0, critical_after: 2 };
         fleet.classes[0].pinged = true;
         fleet.services = vec![Some(Service::new(HOST, "app".into(), [1, 2], policy))];
         publisher.publish(vec![Report::Fleet(fleet.into())]);
-        Self {
-            publisher,
-            events: live.events.subscribe(),
-            now: Moment(0),
-        }
+        Self { publisher, events: live.events.subscribe(), now: Moment(0) }
     }
 
     /// Returns a heartbeat of the next second.
@@ -137,19 +129,11 @@ fn repeated_note_of_a_restart_is_queued_once() {
             noted.send(&[AgentNote::Restart(RestartNote { number, phase, age })]);
         }
     }
-    let queued = noted
-        .publisher
-        .live
-        .extensions
-        .board::<AgentRestarts>()
-        .take();
+    let queued = noted.publisher.live.extensions.board::<AgentRestarts>().take();
     let queued: Vec<_> = (queued.iter())
         .map(|restart| (&*restart.service.service, restart.number, restart.step))
         .collect();
-    assert_eq!(
-        queued,
-        [RestartPhase::Started, RestartPhase::Failed].map(|step| ("app", 7, step))
-    );
+    assert_eq!(queued, [RestartPhase::Started, RestartPhase::Failed].map(|step| ("app", 7, step)));
 }
 
 #[test]
@@ -162,15 +146,9 @@ fn only_a_restart_that_the_failing_agent_announced_is_a_failure() {
         let sessions = &live.observed.sessions;
         (sessions.row(live.observed.table.rows(), APP)).open_session(&beat, noted.now.0);
         let mut details = sessions.details(APP);
-        details
-            .edit()
-            .restart
-            .announce(150_000, beat.seq, noted.now);
+        details.edit().restart.announce(150_000, beat.seq, noted.now);
         if is_planned {
-            details
-                .edit()
-                .restart
-                .announce_for_other(600_000, noted.now);
+            details.edit().restart.announce_for_other(600_000, noted.now);
         }
         sessions.remember(APP, beat.epoch + u32::from(!is_same_agent), &details);
         sessions.set_state(APP, State::Critical);

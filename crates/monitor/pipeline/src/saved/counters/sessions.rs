@@ -25,10 +25,7 @@ use super::{
 };
 use crate::compat;
 
-pub(super) const FILES: Supplement = Supplement {
-    name: "sessions",
-    most_bytes: FILE.most_bytes,
-};
+pub(super) const FILES: Supplement = Supplement { name: "sessions", most_bytes: FILE.most_bytes };
 
 /// Saves only the sessions where that is enough, and otherwise all counters.
 #[derive(Default)]
@@ -89,11 +86,7 @@ fn write(live: &Live, fleet: &Fleet, file: &mut dyn Write) -> io::Result<()> {
 impl SavedCounters {
     /// Takes in the sessions that a killed monitor has saved after these counters.
     pub(super) async fn with_newer_sessions(self, folder: &Path) -> Self {
-        let Some(Record::Start {
-            time,
-            is_complete: false,
-            ..
-        }) = self.records().flatten().next()
+        let Some(Record::Start { time, is_complete: false, .. }) = self.records().flatten().next()
         else {
             return self;
         };

@@ -88,11 +88,7 @@ pub(super) fn write(
         // Writing to a string cannot fail.
         let _ = write!(name, "{}", target.label());
         let states = &live.observed.target_states;
-        let counts = if is_complete {
-            states.counts(rows, index)
-        } else {
-            TargetCounts::default()
-        };
+        let counts = if is_complete { states.counts(rows, index) } else { TargetCounts::default() };
         records.write(&Record::Target(class.group, &name, counts))?;
         let scheduled =
             u64::from(states.scheduled_missed(index)) << 32 | u64::from(states.scheduled(index));
@@ -107,12 +103,7 @@ pub(super) fn write(
             records.write(&record)?;
         }
     }
-    if let Some(SavedState {
-        counters: Some(counters),
-        verdicts,
-        ..
-    }) = earlier
-    {
+    if let Some(SavedState { counters: Some(counters), verdicts, .. }) = earlier {
         for record in counters.missing_in(&fleet, verdicts.is_some()) {
             records.write(&record)?;
         }

@@ -67,11 +67,8 @@ async fn sessions_of_an_unread_list_are_carried_over() {
     first.save(folder);
     let earlier = SavedState::read(folder).await;
     let mut without_z = fleet(&["a"]);
-    without_z.unread = Arc::new([UnreadList {
-        group: "b".into(),
-        source: "b.json".into(),
-        is_loading: true,
-    }]);
+    without_z.unread =
+        Arc::new([UnreadList { group: "b".into(), source: "b.json".into(), is_loading: true }]);
     let (run, mut saver) = (Run::new(&without_z), SessionSaver::default());
     for seq in 1..3 {
         run.beat(0, seq, clock::monotonic());

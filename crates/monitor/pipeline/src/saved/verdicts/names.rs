@@ -33,10 +33,7 @@ impl MatchedName {
     }
 
     pub(super) fn restore(&self, observed: &Observed, fleet: &Fleet, index: TargetIndex) {
-        if fleet
-            .target(index)
-            .is_none_or(|target| target.endpoint() != self.endpoint)
-        {
+        if fleet.target(index).is_none_or(|target| target.endpoint() != self.endpoint) {
             return;
         }
         observed.table.hosts()[index].set_matched(self.pongs);

@@ -42,10 +42,7 @@ impl TryFrom<String> for PageCursor {
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
         let Some((events, actions)) = text.split_once('~') else {
-            return Ok(Self {
-                events: Some(text.parse()?),
-                actions: None,
-            });
+            return Ok(Self { events: Some(text.parse()?), actions: None });
         };
         let position = actions.split_once('.');
         let position =

@@ -15,10 +15,7 @@ pub(super) fn choose(
     members: impl Iterator<Item = (Probe, Cause)>,
 ) -> String {
     let headline = &incident.headline;
-    let known_dead = format!(
-        "heartprobe maintenance add --incident {} --until-up",
-        headline.id
-    );
+    let known_dead = format!("heartprobe maintenance add --incident {} --until-up", headline.id);
     match headline.pattern {
         Pattern::NeverAnswered => {
             return format!(
@@ -301,10 +298,7 @@ mod tests {
     fn step(change: impl Fn(&mut Incident), members: &[(Probe, Cause)]) -> String {
         let mut incident = incident("a1");
         change(&mut incident);
-        let parent = parent(&incident).map(|id| ShownTarget {
-            id: id.clone(),
-            ambiguous: true,
-        });
+        let parent = parent(&incident).map(|id| ShownTarget { id: id.clone(), ambiguous: true });
         choose(&incident, parent.as_ref(), members.iter().cloned())
     }
 
@@ -321,10 +315,8 @@ mod tests {
                     service: "app".into(),
                     failure: CheckFailure::new(reason, number, b"", b""),
                 };
-                let step = step(
-                    |it| (it.headline.kind, it.check) = (kind, Some(check.clone())),
-                    &[],
-                );
+                let step =
+                    step(|it| (it.headline.kind, it.check) = (kind, Some(check.clone())), &[]);
                 assert!(step.contains(expected), "{step}");
             }
         }
@@ -332,66 +324,30 @@ mod tests {
 
     #[test]
     fn dead_parent_comes_before_any_probe() {
-        let router = TargetId {
-            group: "router".into(),
-            target: "fra".into(),
-        };
+        let router = TargetId { group: "router".into(), target: "fra".into() };
         let step = step(
             |incident| incident.evidence.parent = Some(router.clone()),
             &[(Probe::Heartprobe, Cause::Behind("fra".into()))],
         );
-        assert!(
-            step.contains("uplink of router/fra") && !step.contains("agent"),
-            "{step}"
-        );
+        assert!(step.contains("uplink of router/fra") && !step.contains("agent"), "{step}");
     }
 
     #[test]
     fn only_hosts_with_an_agent_get_advice_on_agents() {
         let prohibited = Cause::Rejected(3, RejectionReason::Prohibited, None);
         for (kind, probe, cause, expected) in [
-            (
-                IncidentKind::Down,
-                Probe::Heartprobe,
-                Cause::Missed(3),
-                "agent is running",
-            ),
+            (IncidentKind::Down, Probe::Heartprobe, Cause::Missed(3), "agent is running"),
             (
                 IncidentKind::Down,
                 Probe::Heartprobe,
                 Cause::NoNeighbour(3),
                 "hosts of rack=r7 share",
             ),
-            (
-                IncidentKind::Down,
-                Probe::Heartprobe,
-                prohibited,
-                "A firewall rejects",
-            ),
-            (
-                IncidentKind::Down,
-                Probe::Icmp,
-                Cause::Missed(3),
-                "ICMP echo",
-            ),
-            (
-                IncidentKind::Down,
-                Probe::Stamp,
-                Cause::Missed(3),
-                "STAMP reflector",
-            ),
-            (
-                IncidentKind::Down,
-                Probe::Http,
-                Cause::Missed(3),
-                "TCP port",
-            ),
-            (
-                IncidentKind::Zombie,
-                Probe::Heartprobe,
-                Cause::PortClosed,
-                "heartprobe-agent",
-            ),
+            (IncidentKind::Down, Probe::Heartprobe, prohibited, "A firewall rejects"),
+            (IncidentKind::Down, Probe::Icmp, Cause::Missed(3), "ICMP echo"),
+            (IncidentKind::Down, Probe::Stamp, Cause::Missed(3), "STAMP reflector"),
+            (IncidentKind::Down, Probe::Http, Cause::Missed(3), "TCP port"),
+            (IncidentKind::Zombie, Probe::Heartprobe, Cause::PortClosed, "heartprobe-agent"),
             (
                 IncidentKind::Zombie,
                 Probe::Tcp,
@@ -431,19 +387,15 @@ mod tests {
     #[test]
     fn most_members_decide() {
         let members = [(Probe::Icmp, 3), (Probe::Icmp, 4), (Probe::Heartprobe, 3)];
-        let step = step(
-            |_| {},
-            &members.map(|(probe, missed)| (probe, Cause::Missed(missed))),
-        );
+        let step = step(|_| {}, &members.map(|(probe, missed)| (probe, Cause::Missed(missed))));
         assert!(step.contains("ICMP"), "{step}");
     }
 
     #[test]
     fn only_hosts_that_are_down_get_the_command_that_silences_them() {
-        for (pattern, expected) in [
-            (Pattern::NeverAnswered, "inventory"),
-            (Pattern::Restarts, "deployment"),
-        ] {
+        for (pattern, expected) in
+            [(Pattern::NeverAnswered, "inventory"), (Pattern::Restarts, "deployment")]
+        {
             let step = step(|incident| incident.headline.pattern = pattern, &[]);
             assert!(step.contains(expected), "{step}");
             assert_eq!(
@@ -457,26 +409,12 @@ mod tests {
     #[test]
     fn scope_tells_sorts_of_jobs_and_partitions_apart() {
         for (kind, scope, expected) in [
-            (
-                IncidentKind::Job,
-                IncidentScope::Job("*/dump".into()),
-                "several hosts",
-            ),
-            (
-                IncidentKind::Job,
-                IncidentScope::Job("db-1/dump".into()),
-                "its scheduler",
-            ),
-            (
-                IncidentKind::Partition,
-                IncidentScope::Fleet,
-                "cluster status",
-            ),
+            (IncidentKind::Job, IncidentScope::Job("*/dump".into()), "several hosts"),
+            (IncidentKind::Job, IncidentScope::Job("db-1/dump".into()), "its scheduler"),
+            (IncidentKind::Partition, IncidentScope::Fleet, "cluster status"),
         ] {
-            let step = step(
-                |it| (it.headline.kind, it.headline.scope) = (kind, scope.clone()),
-                &[],
-            );
+            let step =
+                step(|it| (it.headline.kind, it.headline.scope) = (kind, scope.clone()), &[]);
             assert!(step.contains(expected), "{step}");
         }
     }

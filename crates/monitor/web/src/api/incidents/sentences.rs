@@ -42,10 +42,7 @@ macro_rules! every {
 use every;
 
 fn target(group: &str, name: &str) -> TargetId {
-    TargetId {
-        group: group.into(),
-        target: name.into(),
-    }
+    TargetId { group: group.into(), target: name.into() }
 }
 
 fn cause_lines() -> Vec<String> {
@@ -92,9 +89,7 @@ fn paging_lines() -> Vec<String> {
             entries: [(host, entry)].into_iter().collect(),
             ..PagingIndex::default()
         };
-        let report = index
-            .get(key)
-            .map_or_else(PagingReport::undecided, PagingReport::from);
+        let report = index.get(key).map_or_else(PagingReport::undecided, PagingReport::from);
         report.sentence(|_| "22:07".to_owned())
     });
     lines.collect()
@@ -154,21 +149,15 @@ fn incidents() -> Vec<Incident> {
 }
 
 fn crash_loop() -> CrashLoop {
-    CrashLoop {
-        service: "api".into(),
-        failures: 13,
-        millis: 240_000,
-    }
+    CrashLoop { service: "api".into(), failures: 13, millis: 240_000 }
 }
 
 fn first_step_lines() -> Vec<String> {
     let probes = [Probe::Heartprobe, Probe::Icmp, Probe::Stamp, Probe::Http];
     let (causes, mut steps) = (causes::all(), BTreeSet::new());
     for incident in incidents() {
-        let parent = first_step::parent(&incident).map(|id| ShownTarget {
-            id: id.clone(),
-            ambiguous: false,
-        });
+        let parent = first_step::parent(&incident)
+            .map(|id| ShownTarget { id: id.clone(), ambiguous: false });
         let parent = parent.as_ref();
         // The advice for a member follows that for the scope, so one scope shows it all.
         if incident.headline.scope == IncidentScope::Target(target("web", "web-1")) {
@@ -215,10 +204,7 @@ fn stored_causes_read_like_current_ones() {
     for cause in causes::all() {
         // With other words, nothing can come from parsing them.
         let words = "other words".into();
-        let stored = after_disk(PastEvent {
-            cause: words,
-            ..event(&cause)
-        });
+        let stored = after_disk(PastEvent { cause: words, ..event(&cause) });
         assert_eq!(stored.facts, cause.facts());
         assert_eq!(stored.explanation(), cause.to_string());
 
@@ -232,10 +218,7 @@ fn stored_causes_read_like_current_ones() {
 fn facts_are_restored_from_the_stored_words() {
     for cause in causes::released() {
         let cause = cause.without_checks();
-        let stored = after_disk(PastEvent {
-            facts: CauseKind::Other.into(),
-            ..event(&cause)
-        });
+        let stored = after_disk(PastEvent { facts: CauseKind::Other.into(), ..event(&cause) });
         // The words do not say which service died first.
         let [read, expected] = [stored.facts, cause.facts()].map(|mut facts| {
             facts.names.sort();

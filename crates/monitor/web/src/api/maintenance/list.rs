@@ -22,9 +22,7 @@ pub(super) fn windows(
     live: &Live,
     now: SystemTime,
 ) -> Result<(Vec<MaintenanceWindow>, Option<String>), RequestError> {
-    let until = (!request.until_up)
-        .then(|| request.duration())
-        .transpose()?;
+    let until = (!request.until_up).then(|| request.duration()).transpose()?;
     let overview = live.overview();
     let fleet = &overview.fleet;
     let ((hosts, named), absent) = match &request.incident {
@@ -47,10 +45,7 @@ pub(super) fn windows(
         (left_out > 0).then(|| format!("left out, because not down: {left_out} of {all} hosts"))
     } else {
         let is_alive = |state: State| state.is_up() || state == State::Zombie;
-        let alive = wanted
-            .iter()
-            .filter(|&&host| is_alive(overview.verdict(host).state()))
-            .count();
+        let alive = wanted.iter().filter(|&&host| is_alive(overview.verdict(host).state())).count();
         (alive > 0).then(|| {
             format!(
                 "{alive} of {all} hosts are alive, and will not page if they die during this \
@@ -61,30 +56,21 @@ pub(super) fn windows(
     let mut lists = BTreeMap::from([(None, absent)]);
     for index in wanted {
         let key = fleet.target(index).map(|target| fleet.key_of(target));
-        let services = if request.until_up {
-            down_services(&overview, index)
-        } else {
-            Vec::new()
-        };
+        let services = if request.until_up { down_services(&overview, index) } else { Vec::new() };
         let whole = services.is_empty().then_some(None);
         for service in services.into_iter().map(Some).chain(whole) {
             lists.entry(service).or_default().extend(key);
         }
     }
     let (id, until) = (new_id()?, until.map(|lasts| now + lasts));
-    let parts = lists.into_iter().flat_map(|(service, keys)| {
-        HostList {
-            hosts: hosts.clone(),
-            keys,
-            until_up: request.until_up,
-            service,
-        }
-        .into_windows(&id, &request.reason, now, until)
-    });
-    let parts = parts.enumerate().map(|(number, part)| MaintenanceWindow {
-        id: format!("{id}@{number}"),
-        ..part
-    });
+    let parts =
+        lists.into_iter().flat_map(|(service, keys)| {
+            HostList { hosts: hosts.clone(), keys, until_up: request.until_up, service }
+                .into_windows(&id, &request.reason, now, until)
+        });
+    let parts = parts
+        .enumerate()
+        .map(|(number, part)| MaintenanceWindow { id: format!("{id}@{number}"), ..part });
     Ok((parts.collect(), notice))
 }
 
@@ -115,12 +101,7 @@ fn of_incident(
     let found: TargetSet = found.map(|index| index.0).collect();
     let mut absent = Vec::new();
     if incident.headline.is_of_hosts() || incident.headline.short_group().is_some() {
-        absent.extend(
-            incident
-                .keys
-                .iter()
-                .filter(|&&key| fleet.find_key(key).is_none()),
-        );
+        absent.extend(incident.keys.iter().filter(|&&key| fleet.find_key(key).is_none()));
         let groups = fleet.groups.iter().zip(overview.targets_by_state());
         for (group, counts) in groups.filter(|(group, _)| incident.groups.contains(&*group.name)) {
             let works = counts[State::Up as usize] + counts[State::Overloaded as usize] > 0;

@@ -65,10 +65,7 @@ impl MaintenanceRequest {
         {
             return Err(RequestError::TooLong);
         }
-        if [&self.hosts, &self.reason]
-            .iter()
-            .any(|text| text.contains(is_invisible))
-        {
+        if [&self.hosts, &self.reason].iter().any(|text| text.contains(is_invisible)) {
             return Err(RequestError::InvisibleCharacters);
         }
         Ok(())
@@ -124,10 +121,7 @@ impl MaintenanceRequest {
             },
             (hosts, cron) => {
                 let until = cron.is_none().then(|| since + lasts);
-                let mut plan = hosts.plan(cron.map(|cron| Repeat {
-                    cron,
-                    duration: lasts,
-                }))?;
+                let mut plan = hosts.plan(cron.map(|cron| Repeat { cron, duration: lasts }))?;
                 plan.is_immediate = self.start.is_none();
                 MaintenanceWindow::planned(id, plan, reason, since, until)
             }
@@ -160,11 +154,7 @@ mod tests {
             .map_err(|error| error.to_string())?
             .occurrence(now)
             .ok_or("over")?;
-        Ok(format!(
-            "{} {}",
-            humantime::format_rfc3339(first.since),
-            first.reason
-        ))
+        Ok(format!("{} {}", humantime::format_rfc3339(first.since), first.reason))
     }
 
     #[test]
@@ -177,11 +167,8 @@ mod tests {
             (Some("2026-01-05"), Some("0 0 * * *"), "05T00:00"),
         ] {
             let asked = ask(|request| {
-                (request.start, request.cron, request.time_zone) = (
-                    start.map(Into::into),
-                    cron.map(Into::into),
-                    Some("UTC".into()),
-                );
+                (request.start, request.cron, request.time_zone) =
+                    (start.map(Into::into), cron.map(Into::into), Some("UTC".into()));
             });
             assert_eq!(asked, Ok(format!("2026-01-{expected}:00Z größer")));
         }
@@ -193,23 +180,11 @@ mod tests {
             let error = ask(change).unwrap_err();
             assert!(error.contains(said), "{error}");
         };
-        refuses(
-            |request| request.reason = "a\nb".into(),
-            "invisible characters",
-        );
-        refuses(
-            |request| request.hosts = "rack=\x07".into(),
-            "invisible characters",
-        );
-        refuses(
-            |request| request.start = Some("9999-12-31".into()),
-            "too far ahead",
-        );
+        refuses(|request| request.reason = "a\nb".into(), "invisible characters");
+        refuses(|request| request.hosts = "rack=\x07".into(), "invisible characters");
+        refuses(|request| request.start = Some("9999-12-31".into()), "too far ahead");
         refuses(|request| request.hosts.clear(), "`hosts` or `incident`");
-        refuses(
-            |request| request.incident = Some("a".into()),
-            "`hosts` or `incident`",
-        );
+        refuses(|request| request.incident = Some("a".into()), "`hosts` or `incident`");
         refuses(|request| request.r#for.clear(), "`for` or `until_up`");
         refuses(|request| request.until_up = true, "`for` or `until_up`");
         refuses(
@@ -220,13 +195,7 @@ mod tests {
             "begin at once",
         );
         refuses(|request| request.start = Some("2025-12-31".into()), "over");
-        refuses(
-            |request| request.cron = Some("nightly".into()),
-            "invalid cron expression",
-        );
-        refuses(
-            |request| request.time_zone = Some("Mars/Olympus".into()),
-            "unknown time zone",
-        );
+        refuses(|request| request.cron = Some("nightly".into()), "invalid cron expression");
+        refuses(|request| request.time_zone = Some("Mars/Olympus".into()), "unknown time zone");
     }
 }

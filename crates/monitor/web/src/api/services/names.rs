@@ -79,10 +79,10 @@ pub(super) struct NameFilter {
 impl ServiceSummary {
     fn new(name: &Arc<str>, counts: &ServiceCounts) -> Self {
         let reasons = counts.not_up.iter().map(|alike| {
-            let check = alike.failure.clone().map(|failure| FailedCheck {
-                service: (**name).into(),
-                failure,
-            });
+            let check = alike
+                .failure
+                .clone()
+                .map(|failure| FailedCheck { service: (**name).into(), failure });
             let cause = alike.verdict.cause(|_| name.clone());
             let cause = cause.with_checks(Vec::from_iter(check));
             ServiceReason {
@@ -113,9 +113,7 @@ pub(super) async fn list_names(
     let group = filter.group.map(|name| find_group(fleet, &name));
     let group = group.transpose()?;
     let wanted = filter.name.as_deref();
-    wanted
-        .map(|name| super::check_name(fleet, name))
-        .transpose()?;
+    wanted.map(|name| super::check_name(fleet, name)).transpose()?;
     let text = filter.text.as_deref().map(TextMatcher::new).transpose()?;
 
     let mut total = ServiceCounts::default();

@@ -42,12 +42,7 @@ impl FailingHosts {
                 && let Some(failure) = failures.behind(&cause(), fleet, service)
                 && let Some(target) = fleet.target(host)
             {
-                let reason = (
-                    &service.name,
-                    failure.kind,
-                    failure.number,
-                    failure.program.clone(),
-                );
+                let reason = (&service.name, failure.kind, failure.number, failure.program.clone());
                 let alike = by_reason.entry(reason).or_insert_with(|| Self {
                     hosts: 0,
                     first: fleet.shown(fleet.id_of(target)),

@@ -32,9 +32,7 @@ fn begin(to: SocketAddr, is_http: bool, timeout: Duration) -> Dialer<()> {
 fn finish(mut dialer: Dialer<()>) -> ConnectionResult {
     let (waker, mut found) = (Waker::new().unwrap(), None);
     loop {
-        dialer
-            .advance(|(), finding| assert!(found.replace(finding.result).is_none()))
-            .unwrap();
+        dialer.advance(|(), finding| assert!(found.replace(finding.result).is_none())).unwrap();
         let ended = dialer.pop_ended().map(|((), finding)| finding.result);
         if dialer.open == 0 {
             return found.or(ended).unwrap();
@@ -72,10 +70,7 @@ fn open_port_answers_and_closed_port_refuses() {
     // The listener keeps the port from others, and does not listen at this address.
     let closed = SocketAddr::from(([127, 0, 0, 2], at.port()));
     for is_http in [false, true] {
-        assert_eq!(
-            status(finish(begin(closed, is_http, PATIENT))),
-            Err(Failure::Refused)
-        );
+        assert_eq!(status(finish(begin(closed, is_http, PATIENT))), Err(Failure::Refused));
     }
 }
 
@@ -88,11 +83,7 @@ fn answer_is_judged_by_its_head() {
         ("220 mail.example.org ESMTP\r\n", Err(Failure::NotHttp)),
     ] {
         let at = serve(move |mut stream| stream.write_all(answer.as_bytes()).unwrap());
-        assert_eq!(
-            status(finish(begin(at, true, PATIENT))),
-            expected,
-            "{answer}"
-        );
+        assert_eq!(status(finish(begin(at, true, PATIENT))), expected, "{answer}");
     }
 }
 
@@ -122,10 +113,7 @@ fn server_that_hangs_is_to_blame_unless_the_monitor_stalled() {
         (dialer.looked, dialer.stalled) = (entry.began + 20_000_000, entry.stalled + stalled);
         dialer.pop_ended().map(|((), finding)| finding.result)
     };
-    assert_eq!(
-        after_stall(0),
-        Some(ConnectionResult::Failed(Failure::Timeout))
-    );
+    assert_eq!(after_stall(0), Some(ConnectionResult::Failed(Failure::Timeout)));
     assert_eq!(after_stall(6_000_000), Some(ConnectionResult::Unsent));
 }
 
@@ -153,9 +141,7 @@ fn socket_that_is_used_again_has_a_result_of_its_own() {
         let mut results = Vec::new();
         while dialer.open > 0 {
             dialer.wait(&waker, dialer.next_end().unwrap()).unwrap();
-            dialer
-                .advance(|(), finding| results.push(status(finding.result)))
-                .unwrap();
+            dialer.advance(|(), finding| results.push(status(finding.result))).unwrap();
         }
         assert_eq!((results, dialer.spares.len()), (vec![expected], spares));
         let request = ConnectionRequest {

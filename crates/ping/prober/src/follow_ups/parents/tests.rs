@@ -95,22 +95,14 @@ impl Chain {
     fn states(&self) -> Vec<State> {
         let state = |level| {
             let target = self.prober.context.fleet.find(&id(level)).unwrap();
-            self.prober
-                .context
-                .observed
-                .target_states
-                .opinion(target)
-                .state
+            self.prober.context.observed.target_states.opinion(target).state
         };
         (0..self.off.len()).map(state).collect()
     }
 }
 
 fn id(level: usize) -> TargetId {
-    TargetId {
-        group: "g".into(),
-        target: level.to_string().into(),
-    }
+    TargetId { group: "g".into(), target: level.to_string().into() }
 }
 
 /// Returns up to ten targets with the times of their pings, and the one that dies.

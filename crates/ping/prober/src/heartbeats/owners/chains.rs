@@ -38,8 +38,7 @@ impl ServiceChains {
         self.remove(service);
         if self.links.len() <= service.get() {
             let next = UNLINKED;
-            self.links
-                .resize(service.get() + 1, ChainLink { hash: 0, next });
+            self.links.resize(service.get() + 1, ChainLink { hash: 0, next });
         }
         if self.len >= self.heads.len() && self.heads.len() < 1 << CHAIN_BITS {
             self.grow();

@@ -36,8 +36,7 @@ impl SourceIndex {
             self.addresses.insert((ip, known.name[1], number));
         }
         if let Some(claim) = known.claim() {
-            self.namesakes
-                .insert((known.name, claim == Claim::Later, number));
+            self.namesakes.insert((known.name, claim == Claim::Later, number));
             self.in_cluster.insert(known.cluster_identity(), number);
         }
     }
@@ -47,8 +46,7 @@ impl SourceIndex {
             self.addresses.remove(&(ip, known.name[1], number));
         }
         if let Some(claim) = known.claim() {
-            self.namesakes
-                .remove(&(known.name, claim == Claim::Later, number));
+            self.namesakes.remove(&(known.name, claim == Claim::Later, number));
             self.in_cluster.remove(&known.cluster_identity());
         }
     }
@@ -113,9 +111,7 @@ impl BeatOwners {
         identity: [u64; 2],
     ) -> impl Iterator<Item = ServiceIndex> {
         let range = (identity, false, ServiceIndex(0))..=(identity, true, LAST);
-        (self.sources.namesakes.range(range))
-            .take(MAX_COMPARED)
-            .map(|&(.., number)| number)
+        (self.sources.namesakes.range(range)).take(MAX_COMPARED).map(|&(.., number)| number)
     }
 
     /// Finds the service that another monitor means.

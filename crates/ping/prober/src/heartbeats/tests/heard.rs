@@ -82,19 +82,13 @@ fn told_beat_counts_from_when_it_was_sent() {
     assert_eq!(told.services.opened, [FIRST], "it is judged at once");
     assert_eq!(told.row(0).newest_beat().at, 4 * SECOND);
     // The same beat may still come by itself.
-    assert_eq!(
-        told.receive(beat(NAMES[0], 9, 2, 2), 9),
-        BeatFate::Duplicate
-    );
+    assert_eq!(told.receive(beat(NAMES[0], 9, 2, 2), 9), BeatFate::Duplicate);
 }
 
 #[test]
 fn beats_of_unknown_order_do_not_count() {
     let [mut old, mut new] = [BeatWorld::new(), BeatWorld::new()];
-    let of_boot = |boot, epoch, second| Message {
-        boot,
-        ..beat(NAMES[0], epoch, 1, second)
-    };
+    let of_boot = |boot, epoch, second| Message { boot, ..beat(NAMES[0], epoch, 1, second) };
     let now = Moment(9 * SECOND);
     old.receive(of_boot(0, 3, 1).with_failure(), 9);
     new.receive(of_boot(0, 4, 2), 9);

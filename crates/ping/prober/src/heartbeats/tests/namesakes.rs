@@ -14,11 +14,7 @@ fn fleet(services: &[&str]) -> Fleet {
         fleet.groups.push(Group::named(&number.to_string()));
         fleet.classes.push(Class {
             group: number.into(),
-            services: [ExpectedService {
-                name: name.into(),
-                policy,
-            }]
-            .into(),
+            services: [ExpectedService { name: name.into(), policy }].into(),
             ..Class::default()
         });
         fleet.targets.push(Some(Target {
@@ -38,12 +34,8 @@ fn list(world: &mut BeatWorld, services: &[&str]) {
     for number in (0..services.len().max(2) as u32).map(ServiceIndex) {
         let service = fleet.service(number);
         world.set(number.0, service);
-        let sources = service
-            .map(|service| fleet.beat_sources(service))
-            .unwrap_or_default();
-        world
-            .services
-            .set_sources(number, sources, &world.rows, &world.sessions);
+        let sources = service.map(|service| fleet.beat_sources(service)).unwrap_or_default();
+        world.services.set_sources(number, sources, &world.rows, &world.sessions);
     }
 }
 
@@ -54,10 +46,7 @@ fn listed(services: &[&str]) -> BeatWorld {
 }
 
 fn sent(machine: u32, second: u32) -> Message {
-    Message {
-        boot: machine,
-        ..beat(["sql", "db"].map(identity), machine, second, second.into())
-    }
+    Message { boot: machine, ..beat(["sql", "db"].map(identity), machine, second, second.into()) }
 }
 
 fn newest(world: &BeatWorld) -> [u32; 2] {
@@ -66,11 +55,7 @@ fn newest(world: &BeatWorld) -> [u32; 2] {
 
 fn doubts(world: &BeatWorld, second: u64) -> [bool; 2] {
     let now = Moment(second * SECOND);
-    [FIRST, OTHER].map(|one| {
-        world
-            .services
-            .is_in_doubt(one, now, &world.rows, &world.sessions)
-    })
+    [FIRST, OTHER].map(|one| world.services.is_in_doubt(one, now, &world.rows, &world.sessions))
 }
 
 #[test]
@@ -105,13 +90,7 @@ fn second_address_of_one_host_does_not_kill_its_service() {
         let mut world = listed(&["db"]);
         world.receive(sent(9, 1), 1);
         list(&mut world, &["db", "db"]);
-        world.receive(
-            Message {
-                epoch,
-                ..sent(9, 2)
-            },
-            1,
-        );
+        world.receive(Message { epoch, ..sent(9, 2) }, 1);
         assert_eq!(doubts(&world, 2), [true, false]);
         assert!(world.sessions.save(&world.rows, FIRST).is_none());
     }
@@ -140,13 +119,8 @@ fn failure_from_another_monitor_reaches_only_its_own_host() {
         let [mut one, mut other] = [(); 2].map(|()| listed(&["db", "db"]));
         one.receive(sent(9, 1).with_details().with_failure(), number.0 as u8);
         let now = Moment(2 * SECOND);
-        let told = one
-            .services
-            .newest_beat(number, &one.rows, &one.sessions, now)
-            .unwrap();
-        other
-            .services
-            .compare_beat(&told, &other.rows, &other.sessions, now);
+        let told = one.services.newest_beat(number, &one.rows, &one.sessions, now).unwrap();
+        other.services.compare_beat(&told, &other.rows, &other.sessions, now);
         assert_eq!(newest(&other), expected);
     }
 }
@@ -175,13 +149,7 @@ fn unheard_service_is_not_in_doubt_if_pongs_show_another_machine() {
 fn planned_reboot_does_not_make_a_second_address_another_machine() {
     let mut world = listed(&["db", "db"]);
     world.receive(sent(8, 200), 1);
-    world.receive(
-        Message {
-            target: 120_000,
-            ..sent(8, 201)
-        },
-        1,
-    );
+    world.receive(Message { target: 120_000, ..sent(8, 201) }, 1);
     let host = &world.rows[0];
     assert!(host.record(host.open(), 1_000, false, 0, 9));
     assert!(doubts(&world, 300)[0]);
@@ -200,14 +168,7 @@ fn new_sender_at_another_address_excuses_silence_unless_it_is_another_host() {
     ] {
         let mut world = listed(&["db", "db"]);
         world.receive(sent(9, 100), 0);
-        world.answer_at(
-            Message {
-                boot,
-                ..sent(5, uptime)
-            },
-            source,
-            Moment(900 * SECOND),
-        );
+        world.answer_at(Message { boot, ..sent(5, uptime) }, source, Moment(900 * SECOND));
         assert_eq!(doubts(&world, 900)[0], expected, "{boot} {uptime} {source}");
         assert_eq!(doubts(&world, 9_000), [false; 2]);
     }
@@ -218,13 +179,7 @@ fn host_behind_nat_is_in_doubt_while_its_beats_count_for_the_first_host() {
     let mut world = listed(&["db", "db"]);
     world.receive(sent(9, 1), 1);
     for second in [2, 900] {
-        world.receive(
-            Message {
-                epoch: 5,
-                ..sent(9, second)
-            },
-            NAT,
-        );
+        world.receive(Message { epoch: 5, ..sent(9, second) }, NAT);
     }
     assert_eq!(doubts(&world, 900), [false, true]);
 }
@@ -233,13 +188,7 @@ fn host_behind_nat_is_in_doubt_while_its_beats_count_for_the_first_host() {
 fn container_on_the_same_machine_excuses_no_silence() {
     let mut world = listed(&["db", "db"]);
     for (epoch, second, source) in [(5, 1, 1), (6, 400, 0), (5, 900, 1)] {
-        world.receive(
-            Message {
-                epoch,
-                ..sent(9, second)
-            },
-            source,
-        );
+        world.receive(Message { epoch, ..sent(9, second) }, source);
     }
     assert_eq!(doubts(&world, 900), [false; 2]);
 }
@@ -259,13 +208,7 @@ fn sender_that_ran_beside_the_service_excuses_no_silence() {
         if second < 400 {
             world.receive(sent(9, second), 0);
         }
-        world.receive(
-            Message {
-                boot: 0,
-                ..sent(5, second)
-            },
-            NAT,
-        );
+        world.receive(Message { boot: 0, ..sent(5, second) }, NAT);
     }
     assert_eq!(doubts(&world, 900), [false, true]);
 }
@@ -276,22 +219,9 @@ fn sender_that_ran_beside_a_series_of_processes_excuses_no_silence() {
     for second in 1..=900 {
         if second < 400 {
             let beat = sent(9, second);
-            world.receive(
-                Message {
-                    epoch: 100 + beat.seq,
-                    seq: 1,
-                    ..beat
-                },
-                0,
-            );
+            world.receive(Message { epoch: 100 + beat.seq, seq: 1, ..beat }, 0);
         }
-        world.receive(
-            Message {
-                boot: 0,
-                ..sent(5, second)
-            },
-            NAT,
-        );
+        world.receive(Message { boot: 0, ..sent(5, second) }, NAT);
     }
     assert_eq!(doubts(&world, 900), [false, true]);
 }
@@ -301,17 +231,8 @@ fn only_a_sender_of_the_same_boot_ends_an_outage() {
     for (boot, expected) in [(8, false), (0, false), (9, true)] {
         let mut world = listed(&["db", "db"]);
         world.receive(sent(9, 100), 0);
-        world
-            .sessions
-            .set_state(FIRST, heartprobe_verdicts::verdict::State::Dead);
-        world.answer_at(
-            Message {
-                boot,
-                ..sent(5, 10)
-            },
-            NAT,
-            Moment(900 * SECOND),
-        );
+        world.sessions.set_state(FIRST, heartprobe_verdicts::verdict::State::Dead);
+        world.answer_at(Message { boot, ..sent(5, 10) }, NAT, Moment(900 * SECOND));
         assert_eq!(doubts(&world, 900)[0], expected, "{boot}");
     }
 }

@@ -31,11 +31,7 @@ impl SwitchWorld {
         let config = format!(
             "groups:\n- {{name: core, targets: [y]}}\n- {{name: a, parents: [core/y], session_timeout: {session_timeout}, services: [web], targets: [x]}}\n"
         );
-        let stage = ReloadStage {
-            config,
-            names: [1, 2, 3],
-            beats: true,
-        };
+        let stage = ReloadStage { config, names: [1, 2, 3], beats: true };
         let begin = clock::monotonic();
         world.reload(&stage, begin);
         world.beat(begin);
@@ -45,10 +41,7 @@ impl SwitchWorld {
     }
 
     fn index(&self, group: &str, target: &str) -> TargetIndex {
-        let id = TargetId {
-            group: group.into(),
-            target: target.into(),
-        };
+        let id = TargetId { group: group.into(), target: target.into() };
         self.world.prober.context.fleet.find(&id).unwrap()
     }
 
@@ -127,11 +120,7 @@ fn gateway_with_only_beats_is_one_death() {
 - {name: core, pings: off, services: [web], targets: [y]}
 - {name: a, pings: off, parents: [core/y], services: [web], targets: [x]}
 ";
-    let stage = ReloadStage {
-        config: config.to_owned(),
-        names: [1, 2, 3],
-        beats: true,
-    };
+    let stage = ReloadStage { config: config.to_owned(), names: [1, 2, 3], beats: true };
     let begin = clock::monotonic();
     world.reload(&stage, begin);
     world.seq = 1;
@@ -148,11 +137,7 @@ fn gateway_with_only_beats_is_one_death() {
     }
     let opinions = world.opinions();
     let deaths = opinions.iter().filter(|state| **state == State::Dead);
-    assert_eq!(
-        deaths.count(),
-        2,
-        "the gateway and its service: {opinions:?}"
-    );
+    assert_eq!(deaths.count(), 2, "the gateway and its service: {opinions:?}");
     assert!(opinions.contains(&State::Unknown), "{opinions:?}");
 }
 

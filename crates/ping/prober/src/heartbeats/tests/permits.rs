@@ -9,11 +9,8 @@ const NOW: Moment = Moment(SECOND);
 const GROUP: &str = "{name: a, services: [web], targets: [x]}";
 
 fn reload(world: &mut ReloadWorld, groups: &str) {
-    let stage = ReloadStage {
-        config: format!("groups: [{groups}]"),
-        names: [1, 2, 3],
-        beats: true,
-    };
+    let stage =
+        ReloadStage { config: format!("groups: [{groups}]"), names: [1, 2, 3], beats: true };
     world.reload(&stage, NOW);
 }
 

@@ -9,10 +9,7 @@ const UPTIME: u64 = 1_000;
 
 /// Returns a beat of a host that has booted at that second; its service beats every five.
 fn of_boot(boot: u32, seq: u32, booted: u64, second: u64) -> Message {
-    Message {
-        boot,
-        ..beat(NAMES[0], boot, seq, second - booted)
-    }
+    Message { boot, ..beat(NAMES[0], boot, seq, second - booted) }
 }
 
 impl BeatWorld {
@@ -31,10 +28,7 @@ fn running(beats: u32) -> BeatWorld {
     let mut world = BeatWorld::new();
     for seq in 1..=beats {
         let second = 5_000 - 5 * u64::from(beats - seq);
-        assert_eq!(
-            world.receive_at(of_boot(9, seq, 0, second), 1, second),
-            BeatFate::Ok
-        );
+        assert_eq!(world.receive_at(of_boot(9, seq, 0, second), 1, second), BeatFate::Ok);
     }
     world
 }
@@ -47,25 +41,13 @@ fn living_service_is_neither_silenced_nor_failed_by_unknown_recordings() {
             let second = 5_000 + 5 * u64::from(seq);
             let recorded = of_boot(3, seq, 0, UPTIME + u64::from(seq));
             let is_first = beats == 1 && seq == 1;
-            let recorded = if is_first {
-                recorded
-            } else {
-                recorded.with_failure()
-            };
+            let recorded = if is_first { recorded } else { recorded.with_failure() };
             let fate = world.receive_at(recorded, 99, second - 2);
-            let expected = if is_first {
-                BeatFate::Ok
-            } else {
-                BeatFate::Rival
-            };
+            let expected = if is_first { BeatFate::Ok } else { BeatFate::Rival };
             assert_eq!(fate, expected, "{beats} {seq}");
             assert!(!world.has_failed_now());
             let own = of_boot(9, beats + seq, 0, second);
-            assert_eq!(
-                world.receive_at(own, 1, second),
-                BeatFate::Ok,
-                "{beats} {seq}"
-            );
+            assert_eq!(world.receive_at(own, 1, second), BeatFate::Ok, "{beats} {seq}");
         }
     }
 }
@@ -87,20 +69,11 @@ fn next_boot_and_next_run_of_a_job_count_at_once() {
     world.set(0, Some(&daily));
     for (day, boot) in (1..).zip([3, 4, 3, 5]) {
         let second = day * 86_400;
-        let run = Message {
-            epoch: day as u32,
-            ..of_boot(boot, 1, 0, second)
-        };
-        assert_eq!(
-            world.receive_at(run.with_failure(), 1, second),
-            BeatFate::Ok
-        );
+        let run = Message { epoch: day as u32, ..of_boot(boot, 1, 0, second) };
+        assert_eq!(world.receive_at(run.with_failure(), 1, second), BeatFate::Ok);
         assert!(world.has_failed_now());
         let again = Message { seq: 2, ..run };
-        let again = Message {
-            time: run.time + SECOND,
-            ..again
-        };
+        let again = Message { time: run.time + SECOND, ..again };
         assert_eq!(world.receive_at(again, 1, second + 1), BeatFate::Ok);
     }
 }
@@ -142,20 +115,14 @@ fn announced_restart_revives_nobody() {
     let restart = world.services.get(FIRST).unwrap().details.restart;
     assert_eq!(restart, PlannedRestart::default());
     // Its next beat does.
-    assert_eq!(
-        world.receive_at(of_boot(9, 4, 0, 6_001), 1, 6_001),
-        BeatFate::Ok
-    );
+    assert_eq!(world.receive_at(of_boot(9, 4, 0, 6_001), 1, 6_001), BeatFate::Ok);
 }
 
 #[test]
 fn copied_beats_of_a_host_without_a_name_count_at_no_other_address() {
     let mut world = BeatWorld::new();
     // Target 1 has the service, too, and is dead.
-    let sent = |seq: u32| Message {
-        received: 77,
-        ..of_boot(9, seq, 0, 5 * u64::from(seq))
-    };
+    let sent = |seq: u32| Message { received: 77, ..of_boot(9, seq, 0, 5 * u64::from(seq)) };
     for seq in 1..5 {
         let second = 5 * u64::from(seq);
         assert_eq!(world.receive_at(sent(seq), 0, second), BeatFate::Ok);
@@ -182,10 +149,7 @@ fn hosts_with_one_name_are_told_apart_by_their_addresses() {
     for seq in 1..9 {
         let second = 5 * u64::from(seq);
         for (address, boot) in [(0, 3), (1, 4)] {
-            let sent = Message {
-                received: 77,
-                ..of_boot(boot, seq, 0, second)
-            };
+            let sent = Message { received: 77, ..of_boot(boot, seq, 0, second) };
             assert_eq!(world.receive_at(sent, address, second), BeatFate::Ok);
         }
     }
@@ -236,13 +200,7 @@ fn service_that_was_heard_by_name_is_not_revived_by_another_host_listed_at_its_a
 
     // The inventory points the name at another address.
     let moved = (&service(1, own), Some([192, 0, 2, 8].into()), ClassIndex(0));
-    world.services.set(
-        ServiceIndex(2),
-        Some(moved),
-        Moment(0),
-        &world.rows,
-        &world.sessions,
-    );
+    world.services.set(ServiceIndex(2), Some(moved), Moment(0), &world.rows, &world.sessions);
     assert_eq!(world.receive(other, 8), BeatFate::Ok);
 }
 
@@ -252,10 +210,7 @@ fn bound_service_hears_only_its_host_and_the_monitors() {
     let service = ServiceIndex(2);
     world.services.get_mut(service).unwrap().beats_from = heartprobe_fleet::BeatsFrom::Target;
     let monitor = IpAddr::from([192, 0, 2, 200]);
-    world
-        .sessions
-        .relays
-        .set_peers(Box::new(move |source| source == monitor));
+    world.sessions.relays.set_peers(Box::new(move |source| source == monitor));
     assert_eq!(world.receive(beat(NAMES[2], 9, 1, 1), 1), BeatFate::Ok);
     let failure = beat(NAMES[2], 4, 1, 100).with_details().with_failure();
     assert_eq!(world.answer(failure, 0), (BeatFate::Forged, None));
@@ -274,16 +229,8 @@ fn sender_that_restarts_after_500_days_is_no_replay() {
         let sent = beat(NAMES[0], 2, day, u64::from(day) * DAY);
         assert_eq!(world.receive(sent, 0), BeatFate::Ok);
         let (row, now) = (world.sessions.row(&world.rows, FIRST), Moment(sent.time));
-        world
-            .services
-            .watch(FIRST, row, State::Up, limits, &world.sessions, now);
+        world.services.watch(FIRST, row, State::Up, limits, &world.sessions, now);
     }
-    assert_eq!(
-        world.receive(beat(NAMES[0], 3, 1, 501 * DAY), 0),
-        BeatFate::Ok
-    );
-    assert_eq!(
-        world.receive(beat(NAMES[0], 2, 500, 500 * DAY), 0),
-        BeatFate::Stale
-    );
+    assert_eq!(world.receive(beat(NAMES[0], 3, 1, 501 * DAY), 0), BeatFate::Ok);
+    assert_eq!(world.receive(beat(NAMES[0], 2, 500, 500 * DAY), 0), BeatFate::Stale);
 }

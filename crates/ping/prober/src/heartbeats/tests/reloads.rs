@@ -43,11 +43,7 @@ pub(super) struct ReloadStage {
 
 impl fmt::Debug for ReloadStage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            config,
-            names,
-            beats,
-        } = self;
+        let Self { config, names, beats } = self;
         write!(f, "names at {names:?}, beats: {beats}, {config}")
     }
 }
@@ -58,10 +54,7 @@ impl ReloadWorld {
         let observed = Observed::new(Arc::new(table), ROOM as usize, 1);
         let (sender, unknown_services) = UnknownServices::new(64);
         sender.adopt(true);
-        let ports = Ports {
-            paths: 1,
-            ..Ports::default()
-        };
+        let ports = Ports { paths: 1, ..Ports::default() };
         let metrics = Arc::new(MonitorMetrics::new());
         Self {
             prober: Prober::new(
@@ -171,11 +164,7 @@ impl ReloadWorld {
     /// Adopts the unknown services that were heard.
     fn adopt(&mut self) {
         while let Ok(service) = self.unknown_services.try_recv() {
-            if self
-                .adopted
-                .iter()
-                .all(|one| one.identity != service.identity)
-            {
+            if self.adopted.iter().all(|one| one.identity != service.identity) {
                 self.adopted.push(service);
             }
         }
@@ -210,10 +199,7 @@ impl ReloadWorld {
             let who = self.name(index);
             let at = row.address().map(|(ip, port)| (ip.ip(), port));
             let class = fleet.classes[row.class().get()].clone();
-            note(format!(
-                "{who}: at {at:?}, {:?}",
-                Class { group: 0, ..class }
-            ));
+            note(format!("{who}: at {at:?}, {:?}", Class { group: 0, ..class }));
             assert_eq!(row.class(), target.class);
             let hosts = &self.prober.heartbeats.hosts;
             if hosts.get(index).is_some() {
@@ -241,10 +227,7 @@ impl ReloadWorld {
             note(format!("{index} {hash:x}: {}", self.name_service(number)));
         }
         for (who, &row) in &self.directory {
-            note(format!(
-                "kernel {who:x?}: {}",
-                self.name_service(service_of(row))
-            ));
+            note(format!("kernel {who:x?}: {}", self.name_service(service_of(row))));
         }
         lines
     }
@@ -328,16 +311,8 @@ fn watched(settings: &str, state: State) -> (ReloadWorld, ReloadStage, Moment) {
     world.beat(now);
     world.prober.judge_sessions(now);
     let ping_state = PingState::default().after(Outcome::Good, Policy::default());
-    let opinion = Opinion {
-        state,
-        beats: Some(true),
-    };
-    world
-        .prober
-        .context
-        .observed
-        .target_states
-        .set(TargetIndex(0), ping_state, opinion);
+    let opinion = Opinion { state, beats: Some(true) };
+    world.prober.context.observed.target_states.set(TargetIndex(0), ping_state, opinion);
     world.opinions();
     (world, stage, now)
 }
@@ -347,20 +322,12 @@ fn target_and_its_services_change_together() {
     let (mut world, mut stage, now) = watched("services: [web]", State::Zombie);
     let observed = world.prober.context.observed.clone();
     observed.sessions.set_state(FIRST, State::Dead);
-    stage.config = stage
-        .config
-        .replace("services: [web]", "pings: off, services: []");
+    stage.config = stage.config.replace("services: [web]", "pings: off, services: []");
     world.reload(&stage, now);
-    assert_eq!(
-        observed.target_states.opinion(TargetIndex(0)),
-        Opinion::default()
-    );
+    assert_eq!(observed.target_states.opinion(TargetIndex(0)), Opinion::default());
     let opinions = world.opinions();
     let is_new = |state: &State| *state == State::Pending;
-    assert!(
-        opinions.iter().all(is_new),
-        "nobody judged it: {opinions:?}"
-    );
+    assert!(opinions.iter().all(is_new), "nobody judged it: {opinions:?}");
 }
 
 #[test]
@@ -370,10 +337,7 @@ fn evidence_from_beats_holds_until_pings_prove_more() {
     observed.sessions.set_state(FIRST, State::Dead);
     stage.config = stage.config.replace("pings: off", "pings: on");
     world.reload(&stage, now);
-    assert_eq!(
-        observed.target_states.opinion(TargetIndex(0)).state,
-        State::Dead
-    );
+    assert_eq!(observed.target_states.opinion(TargetIndex(0)).state, State::Dead);
     assert_eq!(world.opinions(), []);
 }
 

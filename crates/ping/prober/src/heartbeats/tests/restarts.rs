@@ -52,12 +52,7 @@ fn short_stop_of_the_monitor_hides_only_a_beat_that_was_due() {
     let hidden_until = |restarted: Moment, long_outage| {
         let mut after = BeatWorld::empty();
         let saved = before.sessions.save(&before.rows, FIRST).unwrap();
-        let BeatWorld {
-            services,
-            rows,
-            sessions,
-            ..
-        } = &mut after;
+        let BeatWorld { services, rows, sessions, .. } = &mut after;
         sessions.restore(rows, FIRST, NAMES[0], &saved);
         let configured = Some((&daily, None, ClassIndex(0)));
         services.set(FIRST, configured, restarted, rows, sessions);

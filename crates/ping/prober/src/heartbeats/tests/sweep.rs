@@ -27,10 +27,7 @@ impl SweptWorld {
             names: [1, 2, 3],
             beats: true,
         };
-        let mut swept = Self {
-            world: ReloadWorld::new(),
-            tenths: 0,
-        };
+        let mut swept = Self { world: ReloadWorld::new(), tenths: 0 };
         swept.world.reload(&stage, swept.now());
         swept.ping(Outcome::Good);
         swept.beat();
@@ -76,10 +73,7 @@ fn service_without_a_timer_dies_on_time_in_any_phase_of_the_sweep() {
     for phase in 0..10 {
         let mut swept = SweptWorld::new();
         for _ in 0..3 {
-            assert_eq!(
-                (swept.wait(50 + phase), swept.has_timer()),
-                (State::Up, false)
-            );
+            assert_eq!((swept.wait(50 + phase), swept.has_timer()), (State::Up, false));
             swept.beat();
         }
         assert_eq!(
@@ -97,10 +91,7 @@ fn lost_beat_is_counted_two_seconds_after_the_next_one() {
     swept.beat();
     for (tenths, lost, has_timer) in [(19, 0, true), (1, 1, false)] {
         swept.wait(tenths);
-        assert_eq!(
-            (swept.sessions().lost(FIRST), swept.has_timer()),
-            (lost, has_timer)
-        );
+        assert_eq!((swept.sessions().lost(FIRST), swept.has_timer()), (lost, has_timer));
     }
 }
 

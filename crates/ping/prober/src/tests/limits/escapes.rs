@@ -8,11 +8,7 @@ use super::network::{Bursts, Site};
 use crate::tests::seeds;
 
 fn confirming(millis: u64, retries: bool) -> Class {
-    Class {
-        confirm_interval: Some(Duration::from_millis(millis)),
-        retries,
-        ..Class::default()
-    }
+    Class { confirm_interval: Some(Duration::from_millis(millis)), retries, ..Class::default() }
 }
 
 /// Returns the false deaths in 60,000 scheduled pings, with 1 % loss and one of four members dead.
@@ -26,11 +22,7 @@ fn deaths_beside_a_dead_member(seed: u64) -> u32 {
     }
     site.run(100);
     site.network.loss_percent = 1;
-    site.network.bursts = Some(Bursts {
-        seed,
-        millis: 10,
-        are_shared: false,
-    });
+    site.network.bursts = Some(Bursts { seed, millis: 10, are_shared: false });
     site.run(300).false_deaths
 }
 

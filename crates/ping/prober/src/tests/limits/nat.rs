@@ -27,11 +27,7 @@ fn stale_nat_with_random_loss_costs_no_more_than_never_returning() {
                 let mut site = site(hosts, Class::default());
                 site.network.never_returns = never_returns;
                 site.network.loss_percent = loss_percent;
-                site.network.bursts = Some(Bursts {
-                    seed,
-                    millis: 10,
-                    are_shared: false,
-                });
+                site.network.bursts = Some(Bursts { seed, millis: 10, are_shared: false });
                 site.run(170);
                 site.network.renumber_nat();
                 let (cost, loss) = site.run_with_loss(60);
@@ -72,10 +68,7 @@ fn stale_nat_costs_one_missed_ping_and_moves_no_host_to_the_sockets() {
         site.run(1_000);
         let states = &site.network.observed.target_states;
         for host in (0..5).map(TargetIndex) {
-            assert_eq!(
-                (states.scheduled_missed(host), states.tally(host)[1]),
-                (1, 1)
-            );
+            assert_eq!((states.scheduled_missed(host), states.tally(host)[1]), (1, 1));
         }
         assert_eq!(site.network.pings_by_socket, 5);
         assert_eq!(site.pings_missed(), 5);

@@ -180,12 +180,7 @@ impl Network {
                 self.replies.push_back((at + self.delay, target, seq, rtt));
                 self.deliver(at);
             }
-            departures.push(Departure {
-                target,
-                seq,
-                at,
-                left,
-            });
+            departures.push(Departure { target, seq, at, left });
         }
     }
 
@@ -210,12 +205,7 @@ impl Engine for Network {
         targets: &mut Vec<TargetIndex>,
         departures: &mut Vec<Departure>,
     ) -> Result<(), EngineError> {
-        self.transmit(
-            table,
-            targets,
-            departures,
-            self.raw_frames == RawFrames::Broken,
-        );
+        self.transmit(table, targets, departures, self.raw_frames == RawFrames::Broken);
         Ok(())
     }
 
@@ -267,10 +257,7 @@ impl Site {
 
     /// The same with this many `source_ports`.
     pub fn with_paths(hosts: u32, class: Class, paths: u8) -> Self {
-        let ports = Ports {
-            paths,
-            ..Ports::default()
-        };
+        let ports = Ports { paths, ..Ports::default() };
         let target = |host: u32| Target {
             name: Name::Given(host.to_string().into()),
             address: Some((address(host), 4862).into()),
@@ -321,11 +308,7 @@ impl Site {
             clock: Rc::default(),
             observed,
         };
-        Self {
-            network,
-            prober,
-            hosts,
-        }
+        Self { network, prober, hosts }
     }
 
     /// Moves the hosts to the monitor's link, with the default limit of the neighbour table.
@@ -348,33 +331,19 @@ impl Site {
                 clock.reach(self.prober.next_turn(Moment(clock.now())).0);
             }
             for report in self.prober.take_reports() {
-                cost.criticals += u32::from(matches!(
-                    report,
-                    Report::Opinion {
-                        state: State::Critical,
-                        ..
-                    }
-                ));
-                if let Report::Opinion {
-                    target,
-                    state: State::Dead,
-                    ..
-                } = report
-                {
+                cost.criticals +=
+                    u32::from(matches!(report, Report::Opinion { state: State::Critical, .. }));
+                if let Report::Opinion { target, state: State::Dead, .. } = report {
                     cost.false_deaths += u32::from((network.is_alive)(target.0));
                 }
             }
             network.neighbours.retain(|_, until| *until > clock.now());
             network.flows.retain(|_, until| *until > clock.now());
-            network
-                .stale_flows
-                .retain(|flow| network.flows.contains_key(flow));
+            network.stale_flows.retain(|flow| network.flows.contains_key(flow));
             cost.neighbours = cost.neighbours.max(network.neighbours.len());
             cost.flows = cost.flows.max(network.flows.len());
             cost.pings = cost.pings.max(network.pings.remove(&second).unwrap_or(0));
-            cost.requests = cost
-                .requests
-                .max(network.requests.remove(&second).unwrap_or(0));
+            cost.requests = cost.requests.max(network.requests.remove(&second).unwrap_or(0));
         }
         cost
     }
@@ -394,26 +363,17 @@ impl Site {
 
     /// Runs, and also returns the fraction of the remote hosts' scheduled pings that was missed.
     pub fn run_with_loss(&mut self, seconds: u64) -> (Cost, f64) {
-        let (observed, is_remote, hosts) = (
-            self.network.observed.clone(),
-            self.network.is_remote,
-            self.hosts,
-        );
+        let (observed, is_remote, hosts) =
+            (self.network.observed.clone(), self.network.is_remote, self.hosts);
         let counts = || {
             let states = &observed.target_states;
             let remote = (0..hosts).filter(|&host| is_remote(host)).map(TargetIndex);
             remote.fold((0, 0), |(missed, all), host| {
-                (
-                    missed + states.scheduled_missed(host),
-                    all + states.scheduled(host),
-                )
+                (missed + states.scheduled_missed(host), all + states.scheduled(host))
             })
         };
         let (before, cost, after) = (counts(), self.run(seconds), counts());
-        (
-            cost,
-            f64::from(after.0 - before.0) / f64::from(after.1 - before.1),
-        )
+        (cost, f64::from(after.0 - before.0) / f64::from(after.1 - before.1))
     }
 
     /// Returns `heartprobe_pings_missed_total`.
@@ -423,8 +383,6 @@ impl Site {
 
     pub fn count(&self, state: State) -> usize {
         let states = &self.network.observed.target_states;
-        (0..self.hosts)
-            .filter(|&host| states.opinion(TargetIndex(host)).state == state)
-            .count()
+        (0..self.hosts).filter(|&host| states.opinion(TargetIndex(host)).state == state).count()
     }
 }

@@ -8,13 +8,7 @@ use super::network::{Bursts, Site};
 const OTHERS: u32 = 2_816;
 
 fn site(hosts: u32, probe: Probe) -> Site {
-    let mut site = Site::new(
-        OTHERS + hosts,
-        Class {
-            probe,
-            ..Class::default()
-        },
-    );
+    let mut site = Site::new(OTHERS + hosts, Class { probe, ..Class::default() });
     site.network.is_remote = |host| host >= OTHERS;
     site.network.delay = 5_000_000;
     site.run(20);
@@ -49,17 +43,10 @@ fn site_with_random_loss_keeps_its_retries() {
     for (probe, percent) in [(Probe::Icmp, 30), (Probe::Heartprobe, 45)] {
         let mut site = site(100, probe);
         site.network.loss_percent = percent;
-        site.network.bursts = Some(Bursts {
-            seed: 0,
-            millis: 10,
-            are_shared: false,
-        });
+        site.network.bursts = Some(Bursts { seed: 0, millis: 10, are_shared: false });
         let (cost, loss) = site.run_with_loss(300);
         // Without early retries, a tenth of the 6,000 pings would make a host critical.
-        assert!(
-            cost.false_deaths == 0 && cost.criticals < 15,
-            "{probe:?}: {cost:?}"
-        );
+        assert!(cost.false_deaths == 0 && cost.criticals < 15, "{probe:?}: {cost:?}");
         assert!((100.0 * loss - percent as f64).abs() < 2.0, "{loss}");
     }
 }

@@ -16,11 +16,7 @@ const HOSTS: u32 = 200;
 /// Returns the answered and the lost pings of all hosts so far.
 fn tally(site: &Site) -> [u32; 2] {
     let states = &site.network.observed.target_states;
-    [0, 1].map(|at| {
-        (0..HOSTS)
-            .map(|host| u32::from(states.tally(TargetIndex(host))[at]))
-            .sum()
-    })
+    [0, 1].map(|at| (0..HOSTS).map(|host| u32::from(states.tally(TargetIndex(host))[at])).sum())
 }
 
 /// Gives each host one dead path of four.
@@ -64,13 +60,7 @@ fn stale_sessions_cost_each_host_one_lost_ping_and_one_flow() {
     ];
     for (behind, firewall) in firewalls {
         for retries in [true, false] {
-            let mut site = Site::new(
-                HOSTS,
-                Class {
-                    retries,
-                    ..Class::default()
-                },
-            );
+            let mut site = Site::new(HOSTS, Class { retries, ..Class::default() });
             site.run(20);
             site.network.port_loss_percent = firewall;
             let cost = site.run(1_000);
@@ -142,12 +132,9 @@ fn each_dead_path_of_four_is_a_quarter_of_loss() {
 
 #[test]
 fn silent_host_is_tried_on_as_many_paths_as_it_gets_pings() {
-    for (interval, confirm, delay) in [
-        (5_000, 200, 0),
-        (5_000, 50, 137),
-        (400, 300, 0),
-        (5_000, 500, 400),
-    ] {
+    for (interval, confirm, delay) in
+        [(5_000, 200, 0), (5_000, 50, 137), (400, 300, 0), (5_000, 500, 400)]
+    {
         let class = Class {
             retries: false,
             confirm_interval: Some(Duration::from_millis(confirm)),
@@ -164,10 +151,8 @@ fn silent_host_is_tried_on_as_many_paths_as_it_gets_pings() {
 
 #[test]
 fn one_dead_path_does_not_make_a_slow_host_critical() {
-    let class = Class {
-        confirm_interval: Some(Duration::from_secs(10)),
-        ..every(Duration::from_secs(30))
-    };
+    let class =
+        Class { confirm_interval: Some(Duration::from_secs(10)), ..every(Duration::from_secs(30)) };
     for intervals in 2..6 {
         let mut site = Site::with_paths(4, class.clone(), 4);
         site.network.delay = 700_000_000;
@@ -182,26 +167,17 @@ fn dead_path_does_not_defeat_the_check_of_raw_frames() {
     let one_of_two: PortLoss = |host, port| 100 * u64::from(u32::from(port % 2) == host % 2);
     let two_of_four: PortLoss = |_, port| 100 * u64::from(port % 4 < 2);
     // A fleet runs short of retries, so most of its checks are scheduled pings.
-    for (hosts, paths, fault) in [
-        (2, 2, one_of_two),
-        (1, 4, two_of_four),
-        (HOSTS, 2, one_of_two),
-        (HOSTS, 4, one_of_four),
-    ] {
+    for (hosts, paths, fault) in
+        [(2, 2, one_of_two), (1, 4, two_of_four), (HOSTS, 2, one_of_two), (HOSTS, 4, one_of_four)]
+    {
         for confirm_interval in [None, Some(Duration::from_millis(200))] {
-            let class = Class {
-                confirm_interval,
-                ..Class::default()
-            };
+            let class = Class { confirm_interval, ..Class::default() };
             let mut site = Site::with_paths(hosts, class, paths);
             site.network.port_loss_percent = fault;
             site.run(60);
             site.network.raw_frames = RawFrames::Broken;
             let deaths = site.run(200).false_deaths;
-            assert_eq!(
-                deaths, 0,
-                "{hosts} hosts, {paths} paths, {confirm_interval:?}"
-            );
+            assert_eq!(deaths, 0, "{hosts} hosts, {paths} paths, {confirm_interval:?}");
         }
     }
 }

@@ -122,10 +122,5 @@ fn reachable_host_does_not_die() {
     let mut cases = Case::all();
     cases.retain(|case| !case.is_beyond_the_limit() && case.false_deaths() > 0);
     let failed: Vec<_> = cases.iter().map(|case| format!("{case:?}")).collect();
-    assert!(
-        failed.is_empty(),
-        "{} cases:\n{}",
-        failed.len(),
-        failed.join("\n")
-    );
+    assert!(failed.is_empty(), "{} cases:\n{}", failed.len(), failed.join("\n"));
 }

@@ -7,14 +7,7 @@ use super::network::{RawFrames, Site};
 
 /// Returns one host that has answered eight raw frames.
 fn host(paths: u8, retries: bool) -> Site {
-    let mut site = Site::with_paths(
-        1,
-        Class {
-            retries,
-            ..Class::default()
-        },
-        paths,
-    );
+    let mut site = Site::with_paths(1, Class { retries, ..Class::default() }, paths);
     site.network.raw_frames = RawFrames::Working;
     site.run(3);
     assert_eq!(pings(&mut site, 8), "rrrrrrrr");
@@ -26,11 +19,7 @@ fn pings(site: &mut Site, intervals: usize) -> String {
     let letter = |_| {
         site.network.pings_by_socket = 0;
         site.run(5);
-        if site.network.pings_by_socket > 0 {
-            's'
-        } else {
-            'r'
-        }
+        if site.network.pings_by_socket > 0 { 's' } else { 'r' }
     };
     (0..intervals).map(letter).collect()
 }

@@ -184,10 +184,12 @@ impl<'a> Machine<'a> {
         let mut interfaces = vec![interface(1, "lo")];
         for link in &self.plan.links {
             let (phase, number) = link.at(now);
-            interfaces.extend(link.parent.map(|parent| Interface {
-                has_xdp: link.has_ebpf,
-                ..interface(parent, "parent")
-            }));
+            interfaces.extend(
+                link.parent.map(|parent| Interface {
+                    has_xdp: link.has_ebpf,
+                    ..interface(parent, "parent")
+                }),
+            );
             if phase.state != LinkState::Removed {
                 interfaces.push(Interface {
                     parent: InterfaceIndex(link.parent.unwrap_or(phase.index)),
@@ -230,10 +232,7 @@ impl<'a> Machine<'a> {
             let host = &self.plan.hosts[number / SERVICES];
             let is_due = (now + number as u64 * 3 * STEP).is_multiple_of(BEAT_INTERVAL);
             if is_due && host.sends_beats(number % SERVICES, now) {
-                let health = HostHealth {
-                    health: HEALTH_UNKNOWN,
-                    boot: 7,
-                };
+                let health = HostHealth { health: HEALTH_UNKNOWN, boot: 7 };
                 let packet = sender.next(Moment(now), health).encode(&Key::default());
                 let beat = Beat::verify(&packet, &[Key::default(); 2]).unwrap();
                 self.network.deliver(host, beat);
@@ -269,15 +268,10 @@ impl<'a> Machine<'a> {
 
     /// Returns the losses that have been judged by now, and whether each was counted.
     pub fn take_judged_losses(&mut self, now: u64) -> Vec<(&'a Host, u64, bool)> {
-        let (losses, states) = (
-            &mut self.network.losses,
-            &self.network.observed.target_states,
-        );
+        let (losses, states) = (&mut self.network.losses, &self.network.observed.target_states);
         let judged = std::iter::from_fn(|| losses.pop_front_if(|loss| loss.1 + JUDGED <= now));
         let missed = |host: &Host| states.scheduled_missed(TargetIndex(host.number));
-        judged
-            .map(|(host, sent, before)| (host, sent, missed(host) > before))
-            .collect()
+        judged.map(|(host, sent, before)| (host, sent, missed(host) > before)).collect()
     }
 }
 
@@ -308,10 +302,7 @@ impl Network<'_> {
     fn deliver(&mut self, host: &Host, beat: Beat) {
         let link = self.plan.paths(host, self.now).beats;
         // Frames reach the parent of a failed VLAN until the router's ARP entry expires.
-        let is_resolved = self
-            .plan
-            .state(link, self.now.saturating_sub(ARP_LIFETIME))
-            .carries();
+        let is_resolved = self.plan.state(link, self.now.saturating_sub(ARP_LIFETIME)).carries();
         let (carrier, parent) = (self.carrier(link), self.ebpf_parent(link));
         let receiver = parent.filter(|_| is_resolved || carrier.is_some());
         let table = &self.observed.table;

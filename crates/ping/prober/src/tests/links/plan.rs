@@ -80,11 +80,7 @@ pub struct Paths {
 
 impl Paths {
     const fn by(link: usize) -> Self {
-        Self {
-            pings: link,
-            replies: link,
-            beats: link,
-        }
+        Self { pings: link, replies: link, beats: link }
     }
 }
 
@@ -157,28 +153,17 @@ impl Plan {
     pub fn draw(seed: u64) -> Self {
         let mut draws = Draws(seed);
         // Many indexes share their low bits with each other, with loopback, or with zero.
-        let mut indexes: Vec<u32> = (1..200)
-            .flat_map(|n| [0, 1, 2].map(|k| 64 * n + k))
-            .collect();
+        let mut indexes: Vec<u32> = (1..200).flat_map(|n| [0, 1, 2].map(|k| 64 * n + k)).collect();
         let links = 1 + draws.below(3) as usize;
-        let mut links: Vec<_> = (0..links)
-            .map(|link| draw_link(link, &mut indexes, &mut draws))
-            .collect();
+        let mut links: Vec<_> =
+            (0..links).map(|link| draw_link(link, &mut indexes, &mut draws)).collect();
         if let [vlan] = &mut links[..]
-            && vlan
-                .phases
-                .iter()
-                .all(|phase| phase.state != LinkState::Dormant)
+            && vlan.phases.iter().all(|phase| phase.state != LinkState::Dormant)
         {
             vlan.parent = Some(7);
         }
         let hosts = (0..12).map(|number| Host::draw(number, links.len(), &mut draws));
-        Self {
-            seed,
-            hosts: hosts.collect(),
-            links,
-            has_default_route: draws.below(2) == 0,
-        }
+        Self { seed, hosts: hosts.collect(), links, has_default_route: draws.below(2) == 0 }
     }
 
     pub fn state(&self, link: usize, now: u64) -> LinkState {
@@ -229,9 +214,7 @@ impl Plan {
     pub fn is_steady(&self, host: &Host, from: u64, until: u64) -> bool {
         let paths = self.paths(host, from);
         let is_steady = |link: usize| self.links[link].at(from).1 == self.links[link].at(until).1;
-        (from..=until)
-            .step_by(SECOND as usize)
-            .all(|now| self.paths(host, now) == paths)
+        (from..=until).step_by(SECOND as usize).all(|now| self.paths(host, now) == paths)
             && self.links_of(host, from).all(is_steady)
     }
 }
@@ -239,11 +222,8 @@ impl Plan {
 fn draw_link(number: usize, indexes: &mut Vec<u32>, draws: &mut Draws) -> Link {
     use LinkState::{Dormant, Down, NoCarrier, Removed, Up};
     let mut new_index = |draws: &mut Draws| indexes.swap_remove(draws.below(300) as usize);
-    let mut phase = Phase {
-        from: 0,
-        state: draws.pick(&[Up, Up, Up, Dormant]),
-        index: new_index(draws),
-    };
+    let mut phase =
+        Phase { from: 0, state: draws.pick(&[Up, Up, Up, Dormant]), index: new_index(draws) };
     let (mut phases, mut from) = (vec![phase], FIRST_FAULT);
     while phase.from < LAST_FAULT {
         from += draws.pick(&[1, 2, 4, 10, 25, 40, 70, 120]) * SECOND;
@@ -259,10 +239,5 @@ fn draw_link(number: usize, indexes: &mut Vec<u32>, draws: &mut Draws) -> Link {
         (phase.from, phase.state) = (from.min(LAST_FAULT), state);
         phases.push(phase);
     }
-    Link {
-        name: format!("link{number}"),
-        parent: None,
-        has_ebpf: draws.below(3) != 0,
-        phases,
-    }
+    Link { name: format!("link{number}"), parent: None, has_ebpf: draws.below(3) != 0, phases }
 }

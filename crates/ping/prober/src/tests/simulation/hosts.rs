@@ -95,11 +95,7 @@ impl SimulatedHost {
             answered: 0,
             reached: [0; 2],
             forgotten: 0,
-            pings: [SentPing {
-                at: 0,
-                end: 0,
-                outcome: TrueOutcome::Any,
-            }; KNOWN],
+            pings: [SentPing { at: 0, end: 0, outcome: TrueOutcome::Any }; KNOWN],
             sent: 0,
         }
     }

@@ -155,11 +155,7 @@ impl SimulatedNetwork {
                 Trouble::Suspended(_) => event.from,
                 _ => return None,
             };
-            Some(SimulatedOutage {
-                from: event.from,
-                until,
-                cause: event.cause,
-            })
+            Some(SimulatedOutage { from: event.from, until, cause: event.cause })
         });
         let outages: Vec<_> = outages.collect();
         let floods = events.iter().filter_map(|&event| match event.cause {
@@ -173,12 +169,7 @@ impl SimulatedNetwork {
             classes: Vec::new(),
             pings: 0,
             table,
-            settings: Settings {
-                epoch: 7,
-                rows,
-                ports: PORTS,
-                keys: [Key::default(); 2],
-            },
+            settings: Settings { epoch: 7, rows, ports: PORTS, keys: [Key::default(); 2] },
             xdp: scenario.xdp,
             reads: scenario.reads,
             next_outage: 0,
@@ -204,9 +195,7 @@ impl SimulatedNetwork {
             Interface {
                 index: index(link),
                 parent: index(link),
-                works: downs
-                    .clone()
-                    .all(|[from, until]| now < from || now >= until),
+                works: downs.clone().all(|[from, until]| now < from || now >= until),
                 carrier_changes: changes as u32,
                 has_xdp: self.xdp[link],
                 is_lossy: false,
@@ -288,9 +277,7 @@ impl SimulatedNetwork {
             return false;
         }
         let host = &mut self.hosts[number as usize];
-        let trip = host
-            .round_trip()
-            .filter(|_| host.blocked == 0 && host.admits(now));
+        let trip = host.round_trip().filter(|_| host.blocked == 0 && host.admits(now));
         let received = now + trip.unwrap_or(0);
         let outcome = match trip.filter(|&trip| trip <= class.timeout_ns.into()) {
             Some(trip) if trip > class.late_after_ns.into() => TrueOutcome::Late,
@@ -315,11 +302,7 @@ impl SimulatedNetwork {
             }
             return true;
         }
-        host.note(SentPing {
-            at: now,
-            end: now + u64::from(class.timeout_ns),
-            outcome,
-        });
+        host.note(SentPing { at: now, end: now + u64::from(class.timeout_ns), outcome });
         if trip.is_some() {
             if !matches!(outcome, TrueOutcome::Lost | TrueOutcome::Any) {
                 host.answered = now;
@@ -357,12 +340,7 @@ impl SimulatedNetwork {
             return false;
         }
         for again in 0..=u64::from(is_twice) {
-            self.bring(
-                (message, sent),
-                address,
-                back,
-                now + trip + again * SECOND / 10,
-            );
+            self.bring((message, sent), address, back, now + trip + again * SECOND / 10);
         }
         true
     }
@@ -386,11 +364,7 @@ impl SimulatedNetwork {
             source,
             message,
         };
-        let queue = if is_quiet {
-            &mut self.quiet
-        } else {
-            &mut self.others
-        };
+        let queue = if is_quiet { &mut self.quiet } else { &mut self.others };
         queue.push(Reverse(incoming));
     }
 
@@ -431,10 +405,7 @@ impl SimulatedNetwork {
         {
             let message = &incoming.message;
             if message.kind == Kind::Beat && self.is_known(incoming.source) {
-                let newest = self
-                    .beats
-                    .entry([message.received, message.sent])
-                    .or_default();
+                let newest = self.beats.entry([message.received, message.sent]).or_default();
                 if incoming.sent > newest.sent {
                     let has_failed = message.reports_failure();
                     let is_others = message.announces_restart()
@@ -456,11 +427,7 @@ impl SimulatedNetwork {
                         } else {
                             0
                         },
-                        failed: if has_failed {
-                            incoming.received
-                        } else {
-                            newest.failed
-                        },
+                        failed: if has_failed { incoming.received } else { newest.failed },
                     };
                 }
             }
@@ -552,12 +519,7 @@ impl Engine for SimulatedNetwork {
             };
             let (seq, class) = (row.open(), classes[row.class()]);
             let left = self.ping(target, seq, row.round(), class, address);
-            departures.push(Departure {
-                target,
-                seq,
-                at,
-                left,
-            });
+            departures.push(Departure { target, seq, at, left });
             false
         });
         Ok(())
@@ -615,15 +577,9 @@ impl Engine for SimulatedNetwork {
 
 /// Returns the port that [`Trouble::Flood`] names.
 fn port_of(port: u16) -> Port {
-    let number = if port == BEATS {
-        PORTS.beats.map_or(0, NonZeroU16::get)
-    } else {
-        FIRST_PORT + port
-    };
-    Port {
-        is_ipv6: false,
-        number,
-    }
+    let number =
+        if port == BEATS { PORTS.beats.map_or(0, NonZeroU16::get) } else { FIRST_PORT + port };
+    Port { is_ipv6: false, number }
 }
 
 /// Returns the index of an interface.

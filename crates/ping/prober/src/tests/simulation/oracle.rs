@@ -186,10 +186,9 @@ impl<'a> Oracle<'a> {
             .and_then(|service| (0..SERVICES).find(|&place| *service.name == *service_name(place)));
         let (who, subject) = match place {
             None => (format!("host {number}"), &mut self.targets[at]),
-            Some(place) => (
-                format!("service {place} of host {number}"),
-                &mut self.services[at][place],
-            ),
+            Some(place) => {
+                (format!("service {place} of host {number}"), &mut self.services[at][place])
+            }
         };
         let from = subject.state;
         // Before its first beat, a service may be heard by any interface.
@@ -203,9 +202,7 @@ impl<'a> Oracle<'a> {
                 beating.is_some_and(|&beating| is_service_justified(to, class, host, beating, now))
             }
         });
-        subject
-            .change(to, now)
-            .map_err(|error| format!("{who} {error}"))?;
+        subject.change(to, now).map_err(|error| format!("{who} {error}"))?;
         if to == State::Dead && place.is_none() && class.pinged && is_hidden {
             return Err(format!("{who} is told to be dead behind a dead switch"));
         }

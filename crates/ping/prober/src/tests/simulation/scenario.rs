@@ -167,10 +167,7 @@ impl Scenario {
             reads: 4096,
             beat_interval: None,
             groups: vec![groups],
-            hosts: vec![HostPlan {
-                number: 0,
-                group: 0,
-            }],
+            hosts: vec![HostPlan { number: 0, group: 0 }],
             events: events.to_vec(),
             end: last.unwrap_or(0),
         }
@@ -187,10 +184,7 @@ impl Scenario {
             })
             .collect();
         let hosts: Vec<_> = (0..draws.magnitude(1, 20) as u32)
-            .map(|number| HostPlan {
-                number,
-                group: draws.below(groups.len() as u64) as u8,
-            })
+            .map(|number| HostPlan { number, group: draws.below(groups.len() as u64) as u8 })
             .collect();
         let longest = groups.as_flattened().iter().map(|class| class.interval);
         let interval = longest.max().unwrap_or_default().as_nanos() as u64;
@@ -292,9 +286,7 @@ impl Scenario {
             reads: 4096,
             beat_interval: None,
             groups: vec![[class.clone(), class]],
-            hosts: (0..hosts)
-                .map(|number| HostPlan { number, group: 0 })
-                .collect(),
+            hosts: (0..hosts).map(|number| HostPlan { number, group: 0 }).collect(),
             events: Vec::new(),
             end: hours * 3600 * SECOND,
         };
@@ -311,11 +303,7 @@ impl Scenario {
 
     fn event(&self, interval: u64, draws: &mut Draws) -> Incident {
         // What happens to one host at a time tells the most.
-        let host = if draws.below(2) == 0 {
-            self.hosts[0]
-        } else {
-            draws.pick(&self.hosts)
-        };
+        let host = if draws.below(2) == 0 { self.hosts[0] } else { draws.pick(&self.hosts) };
         let [class, _] = &self.groups[usize::from(host.group)];
         let timeout = class.timeout.as_nanos() as u64;
         let number = host.number;
@@ -347,11 +335,7 @@ impl Scenario {
             Trouble::Stall(_) => LONGEST_STALL,
             _ => 50 * interval,
         };
-        Incident {
-            from,
-            until: from + draws.magnitude(MILLISECOND, most),
-            cause,
-        }
+        Incident { from, until: from + draws.magnitude(MILLISECOND, most), cause }
     }
 
     /// Returns the settings of a host's group at a moment.
@@ -374,10 +358,7 @@ impl Scenario {
 
     pub fn group_of(&self, host: u32) -> u8 {
         // Mostly all are there, in order.
-        let at = self
-            .hosts
-            .get(host as usize)
-            .filter(|known| known.number == host);
+        let at = self.hosts.get(host as usize).filter(|known| known.number == host);
         let mut hosts = self.hosts.iter();
         let known = at.or_else(|| hosts.find(|known| known.number == host));
         known.map_or(0, |known| known.group)
@@ -438,9 +419,7 @@ impl Scenario {
         };
         Fleet {
             groups: groups.clone().map(group).collect(),
-            classes: groups
-                .map(|group| self.class_at(group as u8, at).clone())
-                .collect(),
+            classes: groups.map(|group| self.class_at(group as u8, at).clone()).collect(),
             targets: hosts
                 .filter(|host| !self.is(Trouble::Absent(host.number), at))
                 .map(|host| Some(target(host)))
@@ -467,16 +446,10 @@ pub fn host_at(address: Ipv4Addr) -> u32 {
 
 /// Returns the defaults of the configuration, with a service that ends after so many seconds of silence.
 pub fn usual_settings(session_timeout: u64) -> Class {
-    let policy = SessionPolicy {
-        timeout: session_timeout * SECOND,
-        interval: 0,
-        critical_after: 2,
-    };
+    let policy =
+        SessionPolicy { timeout: session_timeout * SECOND, interval: 0, critical_after: 2 };
     let name = "s0".into();
-    Class {
-        services: [ExpectedService { name, policy }].into(),
-        ..Class::default()
-    }
+    Class { services: [ExpectedService { name, policy }].into(), ..Class::default() }
 }
 
 fn settings(group: u32, draws: &mut Draws) -> Class {
@@ -491,11 +464,7 @@ fn settings(group: u32, draws: &mut Draws) -> Class {
     let session = draws.pick(&[1, 3, 15, 60]) * SECOND;
     let service = |number: usize| ExpectedService {
         name: format!("s{number}").into(),
-        policy: SessionPolicy {
-            timeout: session,
-            interval: 0,
-            critical_after,
-        },
+        policy: SessionPolicy { timeout: session, interval: 0, critical_after },
     };
     Class {
         group,
@@ -506,10 +475,7 @@ fn settings(group: u32, draws: &mut Draws) -> Class {
             critical_after,
             dead_after: u32::from(critical_after) + draws.below(4) as u32,
             up_after: 1 + draws.below(3) as u8,
-            overload: Overload {
-                cpu: 5_000,
-                memory: u16::MAX,
-            },
+            overload: Overload { cpu: 5_000, memory: u16::MAX },
         },
         pinged,
         services: (0..names).map(service).collect(),
@@ -541,16 +507,10 @@ impl fmt::Display for Scenario {
         }
         for (number, [class, other]) in self.groups.iter().enumerate() {
             writeln!(f, "group {number}: {class:?}")?;
-            if self
-                .events
-                .iter()
-                .any(|event| event.cause == Trouble::Retuned(number as u8))
-            {
+            if self.events.iter().any(|event| event.cause == Trouble::Retuned(number as u8)) {
                 writeln!(f, "  retuned: {other:?}")?;
             }
         }
-        self.events
-            .iter()
-            .try_for_each(|event| writeln!(f, "{event}"))
+        self.events.iter().try_for_each(|event| writeln!(f, "{event}"))
     }
 }

@@ -132,10 +132,7 @@ impl BeatSenders {
         self.due.push(Reverse((sender.next, number)));
 
         let host = &network.hosts[sender.host as usize];
-        let health = HostHealth {
-            health: host.health(),
-            boot: host.boot,
-        };
+        let health = HostHealth { health: host.health(), boot: host.boot };
         // It may have booted while the monitor stood still.
         let runs = host.off == 0 && sender.off == 0 && at >= host.booted;
         let beat = runs.then(|| sender.next_beat(at - host.booted, health));
@@ -144,11 +141,7 @@ impl BeatSenders {
             && network.beat(sender.host, address, (beat, at), at)
         {
             sender.last = Some((beat, at));
-            sender.quiet_until = if beat.announces_restart() {
-                at + sender.announced()
-            } else {
-                0
-            };
+            sender.quiet_until = if beat.announces_restart() { at + sender.announced() } else { 0 };
         }
         if let Some(recorded) = sender.recorded {
             network.beat(sender.host, address, recorded, at);
@@ -163,11 +156,7 @@ impl BeatSender {
         }
         self.reports = self.reports.checked_sub(1)?;
         let beat = self.sequence.next(Moment(now), health);
-        Some(if self.failing > 0 {
-            beat.with_failure()
-        } else {
-            beat.with_restart(self.announced)
-        })
+        Some(if self.failing > 0 { beat.with_failure() } else { beat.with_restart(self.announced) })
     }
 
     /// Its service is restarted, which takes so many ms as it announces, or works again.
@@ -224,10 +213,7 @@ impl BeatSender {
 
     /// Returns what its beats tell of whom they are.
     pub fn identity(&self) -> [u64; 2] {
-        [
-            identity(&host_name(self.host)),
-            identity(&service_name(self.service)),
-        ]
+        [identity(&host_name(self.host)), identity(&service_name(self.service))]
     }
 }
 
@@ -244,11 +230,5 @@ fn sequence(host: u32, service: usize, random: u64) -> BeatSequence {
     // XDP leaves beats that want an ack to the sockets.
     let wants_ack = host % 4 == 1;
     let [host, service] = [host_name(host), service_name(service)];
-    BeatSequence::new(
-        &host,
-        &service,
-        Duration::ZERO,
-        wants_ack,
-        random as u32 | 1,
-    )
+    BeatSequence::new(&host, &service, Duration::ZERO, wants_ack, random as u32 | 1)
 }

@@ -7,11 +7,7 @@ const TRIES: usize = 3_000;
 
 /// Returns the shortest scenario found that still fails, and how.
 pub fn shrink(scenario: Scenario, failure: FalseOpinion) -> (Scenario, FalseOpinion) {
-    let mut shortest = Shortest {
-        scenario,
-        failure,
-        tries: 0,
-    };
+    let mut shortest = Shortest { scenario, failure, tries: 0 };
     loop {
         let before = shortest.scenario.clone();
         let end = shortest.failure.at;

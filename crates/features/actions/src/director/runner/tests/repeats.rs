@@ -4,10 +4,7 @@ use super::*;
 
 /// Returns a command that is repeated after so many seconds.
 fn command(repeat: u64) -> Arc<ActionRule> {
-    Arc::new(ActionRule {
-        repeat: Some(Duration::from_secs(repeat)),
-        ..ActionRule::pager("tell")
-    })
+    Arc::new(ActionRule { repeat: Some(Duration::from_secs(repeat)), ..ActionRule::pager("tell") })
 }
 
 impl Leader {

@@ -32,10 +32,8 @@ pub struct ServiceCensus {
 impl ServiceCensus {
     /// Counts all services as up.
     pub fn new(fleet: &Fleet, census: &Census) -> Self {
-        let mut counted = Self {
-            members: vec![(0, CensusEntry::UP); fleet.services.len()],
-            ..Self::default()
-        };
+        let mut counted =
+            Self { members: vec![(0, CensusEntry::UP); fleet.services.len()], ..Self::default() };
         let (mut numbers, mut cohorts) = (HashMap::default(), Vec::new());
         for (number, service) in fleet.services() {
             let key = (census.cohort_of[service.target.get()], &*service.name);

@@ -53,10 +53,7 @@ impl HostTally {
     pub fn without_services(&self) -> Self {
         let mut by_host = self.by_host;
         by_host[Standing::Up as usize] += self.with_dead_services();
-        Self {
-            by_host,
-            ..Self::default()
-        }
+        Self { by_host, ..Self::default() }
     }
 
     /// Returns the unannounced and the healthy hosts for rule 3. The hosts with the `other`

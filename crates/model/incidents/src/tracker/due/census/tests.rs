@@ -12,11 +12,7 @@ fn patched_census_equals_a_new_one() {
                 *tally,
             )
         });
-        (
-            census.domains.len(),
-            census.standing(host),
-            domains.collect::<BTreeSet<_>>(),
-        )
+        (census.domains.len(), census.standing(host), domains.collect::<BTreeSet<_>>())
     };
     let (mut known, mut old, mut patches) =
         (Census::default(), std::sync::Arc::<Fleet>::default(), 0);
@@ -44,16 +40,11 @@ fn patched_census_equals_a_new_one() {
 
 #[test]
 fn scope_of_each_kind_of_domain_survives_packing() {
-    let parent = heartprobe_fleet::TargetId {
-        group: "switches".into(),
-        target: "tor-1".into(),
-    };
+    let parent = heartprobe_fleet::TargetId { group: "switches".into(), target: "tor-1".into() };
     let mut census = Census::default();
-    for scope in [
-        IncidentScope::label("rack", "r1"),
-        IncidentScope::Parent(parent),
-        IncidentScope::Fleet,
-    ] {
+    for scope in
+        [IncidentScope::label("rack", "r1"), IncidentScope::Parent(parent), IncidentScope::Fleet]
+    {
         let domain = census.number(&scope);
         assert_eq!(census.find(&scope), Some(domain));
         assert_eq!(census[domain].scope(), scope);

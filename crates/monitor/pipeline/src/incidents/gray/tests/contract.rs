@@ -76,20 +76,10 @@ fn play(day: &Day) -> Result<Vec<Arc<Incident>>, String> {
     let mut covered = BTreeMap::new();
     for now in 0..day.length {
         let sites = (0..day.sites).filter(|&site| day.is_in_window(site, now));
-        monitor
-            .live
-            .maintenance
-            .configure(sites.map(window).collect());
+        monitor.live.maintenance.configure(sites.map(window).collect());
         let known = monitor.opened.len();
         pass_second(&mut monitor, day, |site| day.link(site, now));
-        let (checker, open) = (
-            Checker {
-                day,
-                fleet: &fleet,
-                now,
-            },
-            monitor.tracker.open(),
-        );
+        let (checker, open) = (Checker { day, fleet: &fleet, now }, monitor.tracker.open());
         let mut result =
             (monitor.opened[known..].iter()).try_for_each(|incident| checker.check_new(incident));
         if now % 7 == 0 {
@@ -103,11 +93,7 @@ fn play(day: &Day) -> Result<Vec<Arc<Incident>>, String> {
 fn list(incidents: &[Arc<Incident>]) -> String {
     let line = |incident: &Arc<Incident>| {
         let opened = incident.headline.opened / 1_000 - LEARNING;
-        format!(
-            "  {opened} s, {}: {}",
-            incident.headline.severity.name(),
-            incident.summary
-        )
+        format!("  {opened} s, {}: {}", incident.headline.severity.name(), incident.summary)
     };
     incidents.iter().map(line).collect::<Vec<_>>().join("\n")
 }
@@ -124,19 +110,12 @@ fn check(seeds: u64, day: impl Fn(u64) -> Day, expected: impl Fn(&[Arc<Incident>
     };
     let seeds = first..first + number("HEARTPROBE_SEEDS", seeds);
     let breaches: Vec<_> = seeds.filter_map(breach).collect();
-    assert!(
-        breaches.is_empty(),
-        "{} seeds fail:\n{}",
-        breaches.len(),
-        breaches.join("\n")
-    );
+    assert!(breaches.is_empty(), "{} seeds fail:\n{}", breaches.len(), breaches.join("\n"));
 }
 
 fn scopes(incidents: &[Arc<Incident>]) -> Vec<String> {
-    let mut scopes: Vec<_> = incidents
-        .iter()
-        .map(|incident| incident.headline.scope_text())
-        .collect();
+    let mut scopes: Vec<_> =
+        incidents.iter().map(|incident| incident.headline.scope_text()).collect();
     scopes.sort();
     scopes
 }
@@ -183,26 +162,20 @@ fn four_lossy_sites_of_fifteen_page_without_a_warning() {
     let day = |seed| Day::new(seed, 15, 20, 700).with(0..4, 0..400, Link::Lossy(30));
     check(8, day, |opened| {
         opened.len() <= 4
-            && opened
-                .iter()
-                .all(|incident| incident.headline.severity == Severity::Critical)
+            && opened.iter().all(|incident| incident.headline.severity == Severity::Critical)
     });
 }
 
 #[test]
 fn four_lossy_sites_of_many_keep_their_labels() {
     let day = |seed| Day::new(seed, 15, 20, 200).with(0..4, 0..200, Link::Lossy(30));
-    check(3, day, |opened| {
-        scopes(opened) == ["site=0", "site=1", "site=2", "site=3"]
-    });
+    check(3, day, |opened| scopes(opened) == ["site=0", "site=1", "site=2", "site=3"]);
 }
 
 #[test]
 fn three_lossy_sites_of_four_have_their_own_pages() {
     let day = |seed| Day::new(seed, 4, 20, 200).with(0..3, 0..200, Link::Lossy(30));
-    check(4, day, |opened| {
-        scopes(opened) == ["site=0", "site=1", "site=2"]
-    });
+    check(4, day, |opened| scopes(opened) == ["site=0", "site=1", "site=2"]);
 }
 
 /// On this day the contrast is below 6, which would not separate racks.
@@ -216,18 +189,16 @@ fn weak_evidence_keeps_a_healthy_site_out_of_light_loss() {
 fn sites_that_turn_lossy_later_page_again() {
     for (sites, lossy) in [(15, 4), (60, 20)] {
         let day = |seed| {
-            Day::new(seed, sites, 12, 500)
-                .with(0..lossy, 0..500, Link::Lossy(30))
-                .with(lossy..2 * lossy, 300..500, Link::Lossy(30))
+            Day::new(seed, sites, 12, 500).with(0..lossy, 0..500, Link::Lossy(30)).with(
+                lossy..2 * lossy,
+                300..500,
+                Link::Lossy(30),
+            )
         };
         check(2, day, |opened| {
-            let later = opened
-                .iter()
-                .map(|incident| &incident.headline)
-                .filter(|headline| {
-                    headline.severity == Severity::Critical
-                        && headline.opened / 1_000 > LEARNING + 300
-                });
+            let later = opened.iter().map(|incident| &incident.headline).filter(|headline| {
+                headline.severity == Severity::Critical && headline.opened / 1_000 > LEARNING + 300
+            });
             2 * later.map(|headline| headline.count).sum::<u32>() > 12 * lossy
         });
     }
@@ -250,13 +221,7 @@ fn loss_that_grows_in_the_rest_of_a_recovered_incident_pages() {
     };
     let is_true = |incident: &Arc<Incident>| {
         incident.headline.severity == Severity::Critical
-            && matches!(
-                incident.measurement,
-                Some(Measurement::Loss {
-                    permille: 200..,
-                    ..
-                })
-            )
+            && matches!(incident.measurement, Some(Measurement::Loss { permille: 200.., .. }))
     };
     check(6, day, |opened| opened.iter().any(is_true));
 }
@@ -264,9 +229,11 @@ fn loss_that_grows_in_the_rest_of_a_recovered_incident_pages() {
 #[test]
 fn only_sites_that_still_lose_outlast_the_loss_of_all() {
     let day = |seed| {
-        Day::new(seed, 15, 20, 450)
-            .with(0..15, 0..200, Link::Lossy(6))
-            .with(0..2, 200..450, Link::Lossy(6))
+        Day::new(seed, 15, 20, 450).with(0..15, 0..200, Link::Lossy(6)).with(
+            0..2,
+            200..450,
+            Link::Lossy(6),
+        )
     };
     check(4, day, |opened| {
         let mut later = scopes(&opened[1..]).into_iter();
@@ -278,9 +245,11 @@ fn only_sites_that_still_lose_outlast_the_loss_of_all() {
 fn loss_of_the_uplink_that_grows_is_one_page() {
     let day = |seed| {
         let sites = [3, 15][seed as usize % 2];
-        Day::new(seed, sites, 12, 700)
-            .with(0..sites, 0..500, Link::Lossy(7))
-            .with(0..sites, 500..700, Link::Lossy(25))
+        Day::new(seed, sites, 12, 700).with(0..sites, 0..500, Link::Lossy(7)).with(
+            0..sites,
+            500..700,
+            Link::Lossy(25),
+        )
     };
     check(4, day, |opened| opened.len() == 2);
 }
@@ -288,21 +257,18 @@ fn loss_of_the_uplink_that_grows_is_one_page() {
 #[test]
 fn congested_and_rerouted_sites_have_their_own_warnings() {
     let day = |seed| {
-        Day::new(seed, 3, 201, 1_200)
-            .with(1..2, 0..600, Link::Congested)
-            .with(2..3, 60..720, Link::Rerouted(40))
+        Day::new(seed, 3, 201, 1_200).with(1..2, 0..600, Link::Congested).with(
+            2..3,
+            60..720,
+            Link::Rerouted(40),
+        )
     };
     check(3, day, |opened| scopes(opened) == ["site=1", "site=2"]);
 }
 
 #[test]
 fn fault_of_the_uplink_is_one_incident() {
-    let links = [
-        Link::Rerouted(50),
-        Link::Congested,
-        Link::Lossy(6),
-        Link::Lossy(30),
-    ];
+    let links = [Link::Rerouted(50), Link::Congested, Link::Lossy(6), Link::Lossy(30)];
     let day = |seed| {
         let sites = [3, 5, 15][seed as usize % 3];
         Day::new(seed, sites, 20, 1_400).with(0..sites, 0..800, links[seed as usize % 4])
@@ -312,12 +278,7 @@ fn fault_of_the_uplink_is_one_incident() {
 
 #[test]
 fn fault_of_one_site_is_one_incident() {
-    let links = [
-        Link::Rerouted(50),
-        Link::Congested,
-        Link::Lossy(6),
-        Link::Lossy(30),
-    ];
+    let links = [Link::Rerouted(50), Link::Congested, Link::Lossy(6), Link::Lossy(30)];
     let day = |seed| {
         let sites = [3, 5, 15][seed as usize % 3];
         Day::new(seed, sites, 20, 1_400).with(0..1, 0..800, links[seed as usize % 4])
@@ -327,22 +288,14 @@ fn fault_of_one_site_is_one_incident() {
 
 #[test]
 fn fault_alerts_only_if_it_outlasts_its_window() {
-    for (size, link) in [
-        (12, Link::Lossy(30)),
-        (12, Link::Rerouted(50)),
-        (1, Link::Lossy(30)),
-    ] {
+    for (size, link) in [(12, Link::Lossy(30)), (12, Link::Rerouted(50)), (1, Link::Lossy(30))] {
         let day = |seed, end| {
             let day = Day::new(seed, 3, size, 700).with(0..1, 10..end, link);
             day.with_window(0, 0..400 + [1, 30, 75][seed as usize % 3])
         };
         check(3, |seed| day(seed, 400), <[_]>::is_empty);
         if size > 1 {
-            check(
-                3,
-                |seed| day(seed, 700),
-                |opened| scopes(opened) == ["site=0"],
-            );
+            check(3, |seed| day(seed, 700), |opened| scopes(opened) == ["site=0"]);
         }
     }
 }
@@ -350,9 +303,7 @@ fn fault_alerts_only_if_it_outlasts_its_window() {
 #[test]
 fn bad_member_of_a_small_bundle_is_an_incident_of_its_site() {
     let day = |seed| Day::new(seed, 2, 60, 1_300).with(0..1, 0..1_000, Link::BadMember);
-    check(8, day, |opened| {
-        opened.len() <= 3 && scopes(opened)[0] == "site=0"
-    });
+    check(8, day, |opened| opened.len() <= 3 && scopes(opened)[0] == "site=0");
 }
 
 #[test]

@@ -24,10 +24,9 @@ pub fn all() -> Vec<Cause> {
 pub fn released() -> Vec<Cause> {
     let router = IpAddr::from([10, 0, 0, 1]);
     let dead = |services: &[(&str, bool)]| {
-        let services = services.iter().map(|&(name, has_failed)| DeadService {
-            name: name.into(),
-            has_failed,
-        });
+        let services = services
+            .iter()
+            .map(|&(name, has_failed)| DeadService { name: name.into(), has_failed });
         Cause::ServicesDead(services.collect())
     };
     let redirected = FailedProbe {
@@ -92,18 +91,14 @@ pub fn released() -> Vec<Cause> {
     let failures = (0..100).map_while(Failure::from_number);
     causes.extend(failures.map(|failure| Cause::Failed(failure.into())));
     let kinds = (1..).map(CheckFailureKind::from_number);
-    causes.extend(
-        kinds
-            .take_while(|&kind| kind != CheckFailureKind::Other)
-            .map(|kind| {
-                let number = match kind {
-                    CheckFailureKind::TimedOut | CheckFailureKind::OldFile => 60_000,
-                    CheckFailureKind::HttpStatus => 503,
-                    _ => 2,
-                };
-                checked(kind, number, "")
-            }),
-    );
+    causes.extend(kinds.take_while(|&kind| kind != CheckFailureKind::Other).map(|kind| {
+        let number = match kind {
+            CheckFailureKind::TimedOut | CheckFailureKind::OldFile => 60_000,
+            CheckFailureKind::HttpStatus => 503,
+            _ => 2,
+        };
+        checked(kind, number, "")
+    }));
     causes
 }
 

@@ -22,10 +22,7 @@ const END: u64 = START + 8 * 60_000;
 const NAMES: &str = "web-1, web-2 and 14 more";
 
 fn locale() -> Locale {
-    Locale {
-        zone: TimeZone::UTC,
-        url: String::new(),
-    }
+    Locale { zone: TimeZone::UTC, url: String::new() }
 }
 
 /// Returns an incident of 16 hosts of a site, as it opens.
@@ -58,10 +55,7 @@ fn host(kind: IncidentKind, opening: Opening, dead_services: &[&str]) -> Inciden
 /// Lets an incident have each of these sizes in turn.
 fn with_sizes(mut incident: Incident, sizes: &[u32]) -> Incident {
     for &affected in sizes {
-        incident.timeline.push(Milestone {
-            time: END,
-            affected,
-        });
+        incident.timeline.push(Milestone { time: END, affected });
         (incident.affected, incident.peak) = (affected, incident.peak.max(affected));
     }
     incident.eased = (2 * incident.affected <= incident.peak).then_some(END);
@@ -133,11 +127,8 @@ fn of_each_kind() -> Vec<Incident> {
 }
 
 fn of_each_measurement() -> Vec<Incident> {
-    let loss = |one_path_of, source_port| Measurement::Loss {
-        permille: 250,
-        one_path_of,
-        source_port,
-    };
+    let loss =
+        |one_path_of, source_port| Measurement::Loss { permille: 250, one_path_of, source_port };
     let measurements = every! {
         Measurement::Loss { .. } => [loss(None, None), loss(Some(4), Some(40_001))],
         Measurement::Slow { .. } => [Measurement::Slow { micros: 48_000, usual_micros: 9_000 }],
@@ -171,11 +162,7 @@ fn of_each_measurement() -> Vec<Incident> {
             incident.ending = Some(Timing::Usual);
         }),
     ];
-    measurements
-        .into_iter()
-        .map(measured)
-        .chain(later)
-        .collect()
+    measurements.into_iter().map(measured).chain(later).collect()
 }
 
 fn of_each_turn() -> Vec<Incident> {
@@ -227,12 +214,9 @@ fn of_each_turn() -> Vec<Incident> {
             incident.headline.pattern = Pattern::Restarts;
             (incident.repeats, incident.repeated) = (45, END);
         }),
-        changed(
-            host(IncidentKind::Flapping, Opening::None, &[]),
-            |incident| {
-                incident.crash_loop = Some(crash_loop());
-            },
-        ),
+        changed(host(IncidentKind::Flapping, Opening::None, &[]), |incident| {
+            incident.crash_loop = Some(crash_loop());
+        }),
         flapping(&[]),
         flapping(&["api", "db"]),
         changed(lone(), |incident| incident.became_unknown = true),
@@ -245,12 +229,7 @@ fn of_each_turn() -> Vec<Incident> {
 }
 
 pub fn lines() -> Vec<String> {
-    let incidents = [
-        of_each_cause(),
-        of_each_kind(),
-        of_each_measurement(),
-        of_each_turn(),
-    ];
+    let incidents = [of_each_cause(), of_each_kind(), of_each_measurement(), of_each_turn()];
     let lines = incidents.into_iter().flatten().map(|mut incident| {
         locale().describe(&mut incident, "", END);
         match &*incident.headline.cause {

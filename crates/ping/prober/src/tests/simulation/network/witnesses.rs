@@ -47,11 +47,7 @@ impl SimulatedNetwork {
         }
         self.testimonies.push(SimulatedReports {
             at,
-            report: WitnessReport {
-                witness: to,
-                number: request.number,
-                result,
-            },
+            report: WitnessReport { witness: to, number: request.number, result },
             host: number,
             asked: now,
             // The prober's round ends a moment sooner.
@@ -62,9 +58,7 @@ impl SimulatedNetwork {
     /// Returns the reports that have come.
     pub(super) fn take_reports(&mut self) -> Vec<WitnessReport> {
         let now = self.clock.now();
-        let here = self
-            .testimonies
-            .extract_if(.., |testimony| testimony.at <= now);
+        let here = self.testimonies.extract_if(.., |testimony| testimony.at <= now);
         let report = |testimony: SimulatedReports| {
             let host = &mut self.hosts[testimony.host as usize];
             let counts = testimony.asked > host.forgotten && now < testimony.end;

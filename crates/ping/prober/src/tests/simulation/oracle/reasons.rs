@@ -19,10 +19,7 @@ pub fn is_target_justified(
     [before, now]: [u64; 2],
 ) -> bool {
     let timeout = class.timeout.as_nanos() as u64;
-    let limits = class
-        .services
-        .first()
-        .map(|service| service.policy.limits(0));
+    let limits = class.services.first().map(|service| service.policy.limits(0));
     let is_silent = |service: &ServiceTruth, longer: u64| {
         let is_over = now >= service.quiet_until + longer;
         let silent = now.saturating_sub(service.heard);
@@ -160,10 +157,7 @@ fn is_reason(to: State, class: &Class, pings: &[SentPing]) -> bool {
     let are = |count: u32, skipped: &[TrueOutcome], allowed: &[TrueOutcome]| {
         let told = pings.iter().map(|ping| ping.outcome);
         let mut told = told.filter(|outcome| !skipped.contains(outcome));
-        (0..count).all(|_| {
-            told.next()
-                .is_some_and(|outcome| allowed.contains(&outcome))
-        })
+        (0..count).all(|_| told.next().is_some_and(|outcome| allowed.contains(&outcome)))
     };
     match to {
         State::Up => {

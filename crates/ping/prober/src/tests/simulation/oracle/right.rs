@@ -48,11 +48,7 @@ pub struct Expectation {
 
 impl Default for Expectation {
     fn default() -> Self {
-        Self {
-            state: State::Pending,
-            right: ANY,
-            by: 0,
-        }
+        Self { state: State::Pending, right: ANY, by: 0 }
     }
 }
 
@@ -63,11 +59,7 @@ impl Expectation {
             return Ok(());
         }
         let by = Duration::from_nanos(self.by);
-        Err(format!(
-            "is {}, and should be {} since {by:?}",
-            self.state.name(),
-            self.right
-        ))
+        Err(format!("is {}, and should be {} since {by:?}", self.state.name(), self.right))
     }
 
     /// Notes that the prober changes its opinion at `now` (ns).
@@ -110,10 +102,7 @@ impl Expectation {
                 now + beating.interval.unwrap_or(limits.interval) + host.delay + RECHECK + SLACK,
             );
         } else if beating.is_reporting && host.hidden_until < now {
-            self.expect(
-                States::of([State::Dead]),
-                now + limits.interval + host.delay + RECHECK,
-            );
+            self.expect(States::of([State::Dead]), now + limits.interval + host.delay + RECHECK);
         } else {
             self.expect(
                 States::of([State::Dead]),
@@ -141,10 +130,7 @@ impl Expectation {
 
         let running = services.iter().filter(|service| service.runs).count();
         let are_all_up = running == services.len();
-        let limits = class
-            .services
-            .first()
-            .map(|service| service.policy.limits(0));
+        let limits = class.services.first().map(|service| service.policy.limits(0));
         // Until beats tell all that they have to.
         let beats = limits.map_or(0, |limits| {
             // A zombie answers a ping that was sent after the last beat.
@@ -197,10 +183,9 @@ impl Expectation {
                 }
                 None => (States::of([Dead]), after),
                 // The next beat shows that the host lives.
-                Some(limits) => (
-                    States::of([Critical]),
-                    after + limits.interval + host.delay + RECHECK,
-                ),
+                Some(limits) => {
+                    (States::of([Critical]), after + limits.interval + host.delay + RECHECK)
+                }
             }
         } else if !is_late && !is_in_time {
             (ANY, 0)
@@ -210,10 +195,7 @@ impl Expectation {
         } else if is_late {
             (States::of([Overloaded]), in_a_row(slow_after))
         } else if host.load > 0 && class.probe == Probe::Heartprobe {
-            (
-                States::of([Overloaded]),
-                in_a_row(up_after + critical_after),
-            )
+            (States::of([Overloaded]), in_a_row(up_after + critical_after))
         } else {
             (States::of([Up]), in_a_row(up_after))
         };

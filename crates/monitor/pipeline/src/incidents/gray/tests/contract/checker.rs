@@ -25,9 +25,7 @@ impl Checker<'_> {
     fn sites(&self, incident: &Incident) -> BTreeMap<u32, u32> {
         let mut sites = BTreeMap::new();
         for &key in &*incident.keys {
-            *sites
-                .entry(self.fleet.find_key(key).unwrap().0 / self.day.size)
-                .or_default() += 1;
+            *sites.entry(self.fleet.find_key(key).unwrap().0 / self.day.size).or_default() += 1;
         }
         sites
     }
@@ -41,23 +39,17 @@ impl Checker<'_> {
 
     fn has_lasted(&self, site: u32, seconds: u64) -> bool {
         let link = self.day.link(site, self.now);
-        self.past(site, seconds)
-            .filter(|&past| past == link)
-            .count() as u64
-            > seconds
+        self.past(site, seconds).filter(|&past| past == link).count() as u64 > seconds
     }
 
     fn has_suffered(&self, site: u32, kind: IncidentKind) -> bool {
-        self.past(site, MEMORY)
-            .any(|link| link.kind() == Some(kind))
+        self.past(site, MEMORY).any(|link| link.kind() == Some(kind))
     }
 
     pub fn check_new(&self, incident: &Incident) -> Result<()> {
         let (headline, sites) = (&incident.headline, self.sites(incident));
         ensure!(
-            sites
-                .keys()
-                .all(|&site| self.has_suffered(site, headline.kind)),
+            sites.keys().all(|&site| self.has_suffered(site, headline.kind)),
             "promise 3: an alert for a site that is healthy or repaired"
         );
         let suffering = (0..self.day.sites).filter(|&site| self.has_suffered(site, headline.kind));
@@ -66,9 +58,7 @@ impl Checker<'_> {
         let is_right = match &headline.scope {
             // An unlucky host on the bad member can be lossy before its site is.
             IncidentScope::Target(_)
-                if sites
-                    .keys()
-                    .all(|&site| self.day.link(site, self.now) == Link::BadMember) =>
+                if sites.keys().all(|&site| self.day.link(site, self.now) == Link::BadMember) =>
             {
                 true
             }
@@ -182,10 +172,7 @@ impl Checker<'_> {
                 let fits = |&site: &u32| {
                     !self.has_lasted(site, MEMORY) || Day::usual_millis(site).abs_diff(usual) < 7
                 };
-                ensure!(
-                    sites.keys().any(fits),
-                    "promise 2: the delay is that of another site"
-                );
+                ensure!(sites.keys().any(fits), "promise 2: the delay is that of another site");
                 return Ok(());
             }
             _ => return Ok(()),

@@ -89,8 +89,7 @@ impl Day {
         let size = [12, 20, 40][draw(0..3) as usize];
         let mut day = Self::new(seed, draw(3..16) as u32, size, 1_500);
         if draw(0..5) == 0 {
-            day.faults
-                .push((0..day.sites, 0..draw(200..900), Link::Lossy(6)));
+            day.faults.push((0..day.sites, 0..draw(200..900), Link::Lossy(6)));
         }
         let (spread, theme) = ([1, 30, 240][draw(0..3) as usize], draw(0..4) as usize);
         for site in 0..day.sites.min(draw(1..7) as u32) {
