@@ -291,13 +291,15 @@ mod tests {
             let targets: Vec<_> = targets.collect();
             batch.fill(InterfaceIndex(3), &targets);
             // The kernel answers in bulks, first for those sent.
-            let (mut sent, mut dropped) = (0, 0);
+            let mut sent = 0;
+            let mut dropped = 0;
             let mut expected = vec![];
             for (seq, &fate) in (1..).zip(&fates) {
                 let full = sent + dropped == BULK;
                 if full || matches!(fate, Delivery::Sent if dropped > 0) {
                     batch.settle(sent, dropped, 28);
-                    (sent, dropped) = (0, 0);
+                    sent = 0;
+                    dropped = 0;
                 }
                 match fate {
                     Delivery::Skipped => { batch.take().unwrap(); }

@@ -66,7 +66,8 @@ impl Beat {
     /// must ask for nothing but an ack, and follow the newest beat without a gap.
     #[inline(always)]
     pub fn is_routine(&self, row: &Row, permit: AckPermit, now: u64) -> bool {
-        let (message, newest) = (&self.message, row.newest_beat());
+        let message = &self.message;
+        let newest = row.newest_beat();
         message.flags & !DETAILS_WANTED == ACK_WANTED
             && !message.announces_restart()
             && message.seq as u64 == newest.seq as u64 + 1

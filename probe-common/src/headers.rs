@@ -55,7 +55,8 @@ pub fn ipv6(
         | (length as u64) << 16
         | (protocol as u64) << 8
         | ttl as u64;
-    let (Address([a, b]), Address([c, d])) = (source, destination);
+    let Address([a, b]) = source;
+    let Address([c, d]) = destination;
     [first.to_be(), a, b, c, d]
 }
 

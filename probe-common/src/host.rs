@@ -138,7 +138,8 @@ impl HostCheck {
     /// Records the identity in a valid pong, and returns whether the pong counts.
     #[inline(always)]
     pub(crate) fn admit(&self, host: u32) -> bool {
-        let (before, is_expected) = (self.state.load(Relaxed), self.expects(host));
+        let before = self.state.load(Relaxed);
+        let is_expected = self.expects(host);
         if before == UNMATCHED && !is_expected {
             return true;
         }

@@ -80,7 +80,8 @@ pub fn reply_start(is_ipv6: bool, checksum: [u8; 2]) -> [u8; 4] {
     let start = |[v4, v6]: [u8; 2]| u16::from_ne_bytes([if is_ipv6 { v6 } else { v4 }, 0]);
     let [old, new] = [REQUEST, REPLY].map(start);
     let checksum = updated(u16::from_ne_bytes(checksum), old, new);
-    let ([kind, code], [a, b]) = (new.to_ne_bytes(), checksum.to_ne_bytes());
+    let [kind, code] = new.to_ne_bytes();
+    let [a, b] = checksum.to_ne_bytes();
     [kind, code, a, b]
 }
 

@@ -98,7 +98,8 @@ impl<'a> PingFrame<'a> {
     /// Writes the IP header.
     #[inline(always)]
     pub fn write_ip(&self, to: &mut [u8; IPV6_HEADER]) {
-        let (protocol, length) = (self.probe.protocol(self.v4.is_none()), self.probe.datagram());
+        let protocol = self.probe.protocol(self.v4.is_none());
+        let length = self.probe.datagram();
         let Hop { source, ttl, traffic_class, .. } = *self.hop;
         if let Some((source, target)) = self.v4 {
             let header = headers::ipv4(protocol, length, source, target, ttl, traffic_class);
@@ -122,7 +123,8 @@ impl<'a> PingFrame<'a> {
         let packet = Message::ping(target.0, seq, settings.epoch, now).encode(&settings.keys[0]);
         let index = settings.ports.index(self.row.round(), seq);
         let from = self.first_port.wrapping_add(index);
-        let (ends, length) = ([(self.hop.source, from), self.to], self.probe.datagram());
+        let ends = [(self.hop.source, from), self.to];
+        let length = self.probe.datagram();
         let header = match self.probe {
             ProbeKind::Heartprobe => headers::udp(ends, length, packet.sum()),
             ProbeKind::Stamp => {

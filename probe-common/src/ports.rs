@@ -54,7 +54,8 @@ impl Ports {
     pub const fn index(&self, round: u8, seq: u32) -> u16 {
         let paths = if self.paths == 0 { 1 } else { self.paths };
         let product = round as u32 * paths as u32;
-        let (shift, first) = (product >> u8::BITS, product as u8);
+        let shift = product >> u8::BITS;
+        let first = product as u8;
         first as u16 + self.path(seq.wrapping_add(shift)) as u16
     }
 
@@ -152,7 +153,8 @@ mod tests {
     proptest! {
         #[test]
         fn round_uses_each_path_in_turn(ports in ports(), prober: u8, seq: u32) {
-            let (paths, round) = (u32::from(ports.paths), ports.first_round(prober % ports.probers));
+            let paths = u32::from(ports.paths);
+            let round = ports.first_round(prober % ports.probers);
             let used: HashSet<u16> = (0..paths).filter_map(|i| ports.port(0, round, seq.wrapping_add(i))).collect();
             prop_assert_eq!(used.len() as u32, paths);
             prop_assert!(used.iter().all(|&port| ports.contain(0, port)));

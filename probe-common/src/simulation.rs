@@ -102,7 +102,8 @@ impl Simulation {
     /// Returns the number of the host with this address, if it is one of the fleet.
     #[inline(always)]
     pub const fn number(&self, address: Address) -> Option<u32> {
-        let (Address([high, low]), Address([first_high, first])) = (address, self.first);
+        let Address([high, low]) = address;
+        let Address([first_high, first]) = self.first;
         let number = u64::from_be(low).wrapping_sub(u64::from_be(first));
         if high == first_high && number < self.hosts as u64 { Some(number as u32) } else { None }
     }

@@ -93,7 +93,8 @@ impl StampPacket {
     #[inline(always)]
     pub fn ping(packet: &Packet) -> Self {
         let [slot, time, tag] = [1, 3, 7].map(|word| u64::from_be(packet.0[word]));
-        let (target, seq) = ((slot >> 32) as u32, slot as u32);
+        let target = (slot >> 32) as u32;
+        let seq = slot as u32;
         let mut words = [0; STAMP / 4];
         words[0] = (target << 12 | seq & STAMP_SEQ).to_be();
         words[1] = (time as u32).to_be();
@@ -138,7 +139,8 @@ impl StampPacket {
 /// Converts an NTP or PTP timestamp to ns since the Unix epoch; 0 if it is earlier.
 #[inline(always)]
 const fn unix(seconds: u32, fraction: u32, is_ptp: bool) -> u64 {
-    let (seconds, fraction) = (seconds as u64, fraction as u64);
+    let seconds = seconds as u64;
+    let fraction = fraction as u64;
     let (epoch, nanos) =
         if is_ptp { (TAI_OFFSET, fraction) } else { (EPOCH, (fraction * SECOND) >> 32) };
     match seconds.checked_sub(epoch) {
@@ -172,7 +174,8 @@ mod tests {
             row.assign(Some((Address::from_v4([192, 0, 2, 1]), STAMP_PORT)), ClassIndex(0));
             for _ in 0..pings { row.open(); }
             let seq = pings.saturating_sub(ago).max(1);
-            let (settings, now) = (settings(), sent + u64::from(took));
+            let settings = settings();
+            let now = sent + u64::from(took);
             let ping = Message::ping(1, seq, 77, sent);
             let packet = StampPacket::ping(&ping.encode(&settings.keys[1]));
             let mut answer = packet.answer(clock, clock + 7, 64).unwrap();

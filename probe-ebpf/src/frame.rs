@@ -162,7 +162,8 @@ impl<const N: usize> FramePart<N> {
     /// copied bytewise.
     #[inline(always)]
     pub fn swap<const A: usize, const B: usize, const M: usize>(self) {
-        let (a, b) = (self.read::<A, M>(), self.read::<B, M>());
+        let a = self.read::<A, M>();
+        let b = self.read::<B, M>();
         self.write::<A, M>(b);
         self.write::<B, M>(a);
     }
@@ -306,7 +307,8 @@ impl<const N: usize> Datagram<N> {
             }
             (ProbeKind::Heartprobe, ports)
         } else {
-            let ([v4, v6], [v4_type, v6_type]) = (icmp::PROTOCOL, echo.ok_or(Foreign)?);
+            let [v4, v6] = icmp::PROTOCOL;
+            let [v4_type, v6_type] = echo.ok_or(Foreign)?;
             let expected = match version {
                 IpVersion::V4 => [v4, v4_type, 0],
                 IpVersion::V6 => [v6, v6_type, 0],
@@ -417,7 +419,8 @@ fn ether_type<const N: usize>(frame: &Frame, head: FramePart<N>) -> (u16, usize)
     let mut at = ETHERNET_HEADER;
     let mut ether_type = head.u16::<12>();
     if let Some(protocol) = frame.bare {
-        (at, ether_type) = (0, protocol);
+        at = 0;
+        ether_type = protocol;
     } else if VLAN.contains(&ether_type) {
         ether_type = head.u16::<16>();
         at += 4;

@@ -149,7 +149,8 @@ pub fn service(identity: &[u64; 2]) -> Option<(Entry, &'static Row)> {
         .or_else(|| find_in::<3>(key))
         .or_else(|| find_in::<1>(key))
         .or_else(|| find_in::<0>(key))?;
-    let (entry @ (own, _, check), (host, ..)) = (row(service.0)?, row(host.0)?);
+    let entry @ (own, _, check) = row(service.0)?;
+    let (host, ..) = row(host.0)?;
     // BPF has no prefetch, but the cache misses of consecutive volatile loads overlap.
     let _ = (own.class(), check.ack_permit(), host.hop());
     Some((entry, host))

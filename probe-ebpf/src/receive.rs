@@ -46,7 +46,8 @@ pub fn receive(
     let Some(datagram) = datagram.filter(is_message) else {
         return other((frame, tc), interface, settings);
     };
-    let (family, port) = (datagram.version as usize, datagram.destination.1);
+    let family = datagram.version as usize;
+    let port = datagram.destination.1;
     if settings.ports.contain(family, port) {
         return pong(&datagram, interface, settings).map(MessageFate::Pong);
     }
@@ -129,7 +130,8 @@ fn stamp_pong(
     interface: InterfaceIndex,
     settings: &Settings,
 ) -> Result<Fate, Foreign> {
-    let (packet, now) = (datagram.answer(), maps::now());
+    let packet = datagram.answer();
+    let now = maps::now();
     if let Some(row) = maps::row(packet.target())
         && let Ok(pong) = Pong::verify_stamp(&packet, row.0, settings, now)
     {

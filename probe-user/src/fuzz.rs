@@ -77,7 +77,9 @@ pub fn wire(bytes: &[u8]) {
 
 /// The notes about one service, one after the other, from somebody who has the key.
 pub fn agent_note(bytes: &[u8]) {
-    let (mut notes, beat, at) = (HeardNotes::default(), LastHeartbeat::default(), Moment(1));
+    let mut notes = HeardNotes::default();
+    let beat = LastHeartbeat::default();
+    let at = Moment(1);
     let packets = bytes.chunks(LEN).map(Packet::from_bytes);
     for message in packets.filter_map(|packet| packet.ok()?.message().ok()) {
         if let Some(note) = AgentNote::decode(&message) {

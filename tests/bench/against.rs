@@ -61,7 +61,8 @@ impl Candidate<'_> {
         let help = (self.program)().args(["run", "--help"]).output();
         let help = help.expect("the program runs").stdout;
         let has_storage = String::from_utf8_lossy(&help).contains("--storage.path");
-        let (program, folder) = ((self.program)(), folder());
+        let program = (self.program)();
+        let folder = folder();
         Daemon::run_measured(program, has_storage, folder, &fleet.net.monitor, config)
     }
 }
@@ -88,7 +89,8 @@ fn compare(plan: &Plan, [one, two]: [Candidate<'_>; 2]) {
                 continue;
             }
             progress(engine.name(), targets);
-            let (mut ones, mut twos) = (Vec::new(), Vec::new());
+            let mut ones = Vec::new();
+            let mut twos = Vec::new();
             for _ in 0..plan.rounds.unwrap_or(ROUNDS) {
                 ones.push(measure(plan, &fleet, &one, engine, targets));
                 twos.push(measure(plan, &fleet, &two, engine, targets));
@@ -97,7 +99,8 @@ fn compare(plan: &Plan, [one, two]: [Candidate<'_>; 2]) {
                 let of = |runs: &[[f64; 4]]| runs.iter().map(|run| run[at]).collect::<Vec<_>>();
                 let (first, first_noise) = least(of(&ones));
                 let (second, second_noise) = least(of(&twos));
-                let (ratio, noise) = (second / first, first_noise.zip(second_noise));
+                let ratio = second / first;
+                let noise = first_noise.zip(second_noise);
                 let noise = noise.map(|(first, second)| first.max(second));
                 // A whole run takes long, above all in an emulator.
                 eprintln!("{figure}: {} / {}", written(second), written(first));

@@ -76,7 +76,8 @@ fn measure_answers(net: &Net, database: &Postgres<'_>, days: u32) {
 }
 
 fn measure_outage(net: &Net, database: &mut Postgres<'_>) {
-    let (config, mut aims) = (CONFIG.to_owned() + &database.section("real", ""), Vec::new());
+    let config = CONFIG.to_owned() + &database.section("real", "");
+    let mut aims = Vec::new();
     let daemon = Daemon::run_measured(heartprobe(), true, folder(), &net.monitor, &config);
     let count = |state| daemon.scrape().sum("heartprobe_targets", &[("state", state)]);
     let lag = || daemon.counts().lag;
@@ -103,9 +104,11 @@ fn measure_outage(net: &Net, database: &mut Postgres<'_>) {
     };
     until(|| count("up") == LOST + SPARED);
     fail();
-    let (judged, before) = (Instant::now(), lag());
+    let judged = Instant::now();
+    let before = lag();
     until_rows(database, LOST);
-    let (took, busy) = (judged.elapsed(), lag().since(&before));
+    let took = judged.elapsed();
+    let busy = lag().since(&before);
     aims.push((
         format!("an outage of {LOST} hosts is archived within a minute of the verdicts"),
         time(took.as_secs_f64()),

@@ -78,7 +78,8 @@ pub fn cpu_per_ping(fleet: &Fleet, window: Duration, rate: f64) -> BareCost {
     };
     let busy = measure(window, || send(TARGETS as usize));
     let tick = SLOT * (TICK_PINGS / rate / SLOT.as_secs_f64()).clamp(1.0, TICK_SLOTS) as u32;
-    let (pings, mut due) = ((rate * tick.as_secs_f64()).ceil() as usize, Instant::now());
+    let pings = (rate * tick.as_secs_f64()).ceil() as usize;
+    let mut due = Instant::now();
     let paced = measure(window, || {
         due += tick;
         thread::sleep(due.saturating_duration_since(Instant::now()));
@@ -106,7 +107,9 @@ fn frames(fleet: &Fleet) -> Vec<Vec<u8>> {
 
 fn measure(window: Duration, mut send: impl FnMut() -> usize) -> f64 {
     let used = || cost::cpu_time(std::process::id()).unwrap_or_default();
-    let (begin, before, mut sent) = (Instant::now(), used(), 0);
+    let begin = Instant::now();
+    let before = used();
+    let mut sent = 0;
     while begin.elapsed() < window {
         sent += send();
     }

@@ -58,7 +58,8 @@ impl Baseline {
 /// Returns the machine in one line.
 pub fn machine() -> String {
     let read = |path| fs::read_to_string(path).unwrap_or_default();
-    let (kernel, cpu) = (read("/proc/sys/kernel/osrelease"), read("/proc/cpuinfo"));
+    let kernel = read("/proc/sys/kernel/osrelease");
+    let cpu = read("/proc/cpuinfo");
     let field = |name| {
         let line = cpu.lines().find(|line| line.starts_with(name))?;
         Some(line.split_once(':')?.1.trim())

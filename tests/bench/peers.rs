@@ -61,7 +61,9 @@ const NOTE: &str = "\
 /// Measures all that are here and prints the table. Returns the peers' lines.
 pub fn run(plan: &Plan, baseline: Baseline) -> Vec<Line> {
     let fleet = Fleet::without_reflector();
-    let (mut lines, mut versions, mut missing) = (Vec::new(), Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut versions = Vec::new();
+    let mut missing = Vec::new();
     let own = own(&fleet, plan);
     for peer in PEERS {
         if let Err(reason) = privilege::check(&[peer.program]) {

@@ -129,7 +129,8 @@ fn measure(
     is_last: bool,
     is_alone: bool,
 ) -> Round {
-    let (lists, data) = (folder(), folder());
+    let lists = folder();
+    let data = folder();
     let _alertmanager = (!is_alone).then(|| start_alertmanager(net, data.path()));
     let mut setup = Setup::start(net, inventory, lists.path(), is_alone);
     let _browser = (!is_alone).then(|| start_browser(net));

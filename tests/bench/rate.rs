@@ -116,7 +116,8 @@ pub fn measure(
 ) -> Inside {
     warm_up(daemon, targets, interval);
     let exact = || cost::cpu_time(daemon.id()).unwrap_or_default();
-    let (before, used) = (daemon.counts(), exact());
+    let before = daemon.counts();
+    let used = exact();
     let cost = cost::over(window, &[daemon.id()]);
     let own = exact() - used;
     let counts = daemon.counts().since(&before);

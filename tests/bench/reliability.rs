@@ -89,7 +89,8 @@ const FAULTS: [Fault; 6] =
             }
         }),
         ("a policer passes 70 %", |scene| {
-            let (policer, start) = (Mutex::new(Policer::default()), Instant::now());
+            let policer = Mutex::new(Policer::default());
+            let start = Instant::now();
             scene.hosts.now(move |request| {
                 if locked(&policer).passes(request.bytes.len(), start.elapsed()) {
                     vec![request.reply()]
@@ -297,7 +298,8 @@ fn now() -> f64 {
 }
 
 fn prometheus_config(rules: &Path, hosts: &str, [blackbox, smokeping]: &[String; 2]) -> String {
-    let (each, rules) = (EACH.as_secs(), rules.display());
+    let each = EACH.as_secs();
+    let rules = rules.display();
     let own = repository("deploy/prometheus/heartprobe.rules.yml");
     format!(
         "global: {{scrape_interval: {each}s, scrape_timeout: {each}s, evaluation_interval: {each}s}}

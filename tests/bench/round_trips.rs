@@ -97,9 +97,11 @@ impl RoundTrips {
         scrape: impl Fn() -> String,
         lost: fn(&Scrape) -> u64,
     ) -> Self {
-        let (started, first) = (Instant::now(), scrape());
+        let started = Instant::now();
+        let first = scrape();
         thread::sleep(window);
-        let (elapsed, last) = (started.elapsed(), scrape());
+        let elapsed = started.elapsed();
+        let last = scrape();
         let [(before, lost_before), (after, lost_after)] = [first, last].map(|text| {
             let mut times = Histogram::default();
             let read = metrics::read(text.as_bytes(), |sample| times.add(name, sample));

@@ -185,7 +185,8 @@ fn signed_udp(fleet: &Fleet, has_xdp: bool, window: Duration) -> Result<RoundTri
     if !eventually(Duration::from_secs(20), || agent.stderr().contains(ready)) {
         return Err(last_line(&agent.stderr()));
     }
-    let (engine, interval) = (Engine::SocketTc.config(), LONE_HOST.interval);
+    let engine = Engine::SocketTc.config();
+    let interval = LONE_HOST.interval;
     let config = format!(
         "{keys}{engine}defaults: {{interval: {interval:?}, timeout: {interval:?}}}\n\
          groups: [{{name: fleet, targets: [{HOST}]}}]\n"

@@ -49,7 +49,8 @@ pub fn run(plan: &Plan) {
 
 /// Gives `flag` a file with `text`. Returns CPU time and elapsed time, s, and peak memory, bytes.
 fn measure(flag: &str, text: &str) -> [f64; 3] {
-    let (fleet, files) = (Fleet::without_reflector(), folder());
+    let fleet = Fleet::without_reflector();
+    let files = folder();
     let file = files.path().join("hosts");
     fs::write(&file, text).expect("the folder is ours");
     let mut command = heartprobe();

@@ -16,7 +16,8 @@ const ADDRESS: &str = "198.19.0.1";
 
 fn record_day(folder: &Path) {
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
-    let (mut store, mut random) = (Store::new(folder.into(), u64::MAX), SmallRng::seed_from_u64(1));
+    let mut store = Store::new(folder.into(), u64::MAX);
+    let mut random = SmallRng::seed_from_u64(1);
     for minute in 0..1_440 {
         let congestion = (1.0 - ((minute as f64 - 400.0) / 130.0).powi(2)).max(0.0);
         let route = if (1_050..1_250).contains(&minute) { 21e6 } else { 9e6 };
@@ -44,7 +45,8 @@ fn record_day(folder: &Path) {
 
 /// Draws it into a file.
 pub fn draw(file: &Path) {
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     record_day(&files.path().join(FOLDER));
     let _host = Host::start(&net.fleet, ADDRESS);
     let config = format!("groups: [{{name: web, targets: [{{name: web-1, address: {ADDRESS}}}]}}]");

@@ -54,11 +54,13 @@ const WITHIN: Duration = Duration::from_mins(1);
 pub fn run(rounds: usize) -> bool {
     let net = Net::new();
     let receiver = Server::start(&net.monitor, RECEIVER, None);
-    let (hosts, truth) = (Hosts::new(hosts::MOST, Key::default()), Truth::new(0));
+    let hosts = Hosts::new(hosts::MOST, Key::default());
+    let truth = Truth::new(0);
     let sockets = HostSockets::open(&net.fleet).expect("root may open raw sockets");
     let beats = net.fleet.enter(|| UdpSocket::bind("198.18.0.2:0"));
     let beats = beats.expect("the fleet has that address");
-    let (living, stop) = (Mutex::new(0..LIVING), AtomicBool::new(false));
+    let living = Mutex::new(0..LIVING);
+    let stop = AtomicBool::new(false);
     // The kernel counts no written bytes on a tmpfs.
     let program = env::current_exe().expect("the soak has a path");
     let folder = tempfile::tempdir_in(program.parent().expect("it is in a folder"));
@@ -76,7 +78,8 @@ pub fn run(rounds: usize) -> bool {
             Generation(number).list(&path);
         }
         let daemon = Daemon::run_in(folder, &net.monitor, &generation::configuration(0..LIVING));
-        let (mut history, start) = (UsageHistory::default(), Instant::now());
+        let mut history = UsageHistory::default();
+        let start = Instant::now();
         println!("{}", Usage::HEADER);
         for round in 1..=rounds {
             let began = Instant::now();

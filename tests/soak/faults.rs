@@ -165,7 +165,8 @@ fn take_link_down(monitor: &mut Monitor<'_>, rng: &mut SmallRng, is_own: bool) {
 fn rename(monitor: &mut Monitor<'_>, _: &mut SmallRng) {
     let old = monitor.wire;
     monitor.wire = if old == WIRE { "uplink" } else { WIRE };
-    let (net, new) = (monitor.net, monitor.wire);
+    let net = monitor.net;
+    let new = monitor.wire;
     monitor.truth.disturb(EVERYBODY, LINK_SETTLES, || {
         for change in [
             format!("link set {old} down"),

@@ -44,7 +44,8 @@ impl Report {
         recorded: &RecordedEvents,
         injected: &[(Duration, &str)],
     ) -> Self {
-        let (disturbances, late) = (truth.disturbances(), truth.late());
+        let disturbances = truth.disturbances();
+        let late = truth.late();
         let mut report = Self { disturbed: [total(&disturbances), truth.now()], ..Self::default() };
         for (target, (sightings, silences)) in seen.iter().zip(truth.silences()).enumerate() {
             let own = disturbances.iter().filter(|(who, _)| who.contains(&target));
@@ -105,7 +106,8 @@ fn total(disturbances: &[(Range<usize>, Span)]) -> Duration {
     let of_all = disturbances.iter().filter(|(who, _)| *who == EVERYBODY);
     let mut spans: Vec<_> = of_all.map(|(_, span)| *span).collect();
     spans.sort_by_key(|span| span.from);
-    let (mut total, mut end) = (Duration::ZERO, Duration::ZERO);
+    let mut total = Duration::ZERO;
+    let mut end = Duration::ZERO;
     for span in spans {
         total += span.until.saturating_sub(span.from.max(end));
         end = end.max(span.until);

@@ -108,7 +108,8 @@ impl Targets {
         let [interval, timeout, session] =
             [rules.interval, rules.timeout, rules.interval * 3 + rules.timeout]
                 .map(|time| time.as_millis());
-        let ([current, previous], label) = (&version.keys, version.label);
+        let [current, previous] = &version.keys;
+        let label = version.label;
         let found = Self::FOUND;
         let names: Vec<_> = self.names().map(|(name, _)| name).collect();
         let agents: Vec<_> = (0..AGENTS).map(|agent| format!("agent-{agent}")).collect();

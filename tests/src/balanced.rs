@@ -40,7 +40,8 @@ impl WebServer {
     pub fn start(namespace: &Namespace, address: &str) -> Self {
         let at = SocketAddr::new(address.parse().expect("an IP address"), WEB_PORT);
         let served = Arc::new(AtomicU64::new(0));
-        let (count, name) = (served.clone(), address.to_owned());
+        let count = served.clone();
+        let name = address.to_owned();
         let serve = move |stream| {
             // A client that is gone needs no answer.
             if answer(stream, &name).is_ok() {

@@ -222,7 +222,8 @@ impl<'net> Browser<'net> {
             "{method} {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {length}\r\n\r\n{body}"
         )?;
         let mut answer = BufReader::new(stream);
-        let (mut header, mut length) = (String::new(), 0);
+        let mut header = String::new();
+        let mut length = 0;
         while header != "\r\n" {
             header.clear();
             if answer.read_line(&mut header)? == 0 {

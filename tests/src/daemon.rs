@@ -227,7 +227,8 @@ impl<'net> Daemon<'net> {
 
     /// Returns what it has counted of its pings since its start.
     pub fn counts(&self) -> Counts {
-        let (text, mut counts) = (self.metrics(), Counts::now());
+        let text = self.metrics();
+        let mut counts = Counts::now();
         metrics::read(text.as_bytes(), |sample| counts.add(sample)).expect("its metrics are valid");
         counts
     }

@@ -104,7 +104,8 @@ impl DelayLine {
         key: Key,
         mut link: impl FnMut(Arrival) -> Option<Duration> + Send + 'static,
     ) -> Self {
-        let (tap, log) = (Frames::open_both_ways(fleet), Arc::<Mutex<Log>>::default());
+        let tap = Frames::open_both_ways(fleet);
+        let log = Arc::<Mutex<Log>>::default();
         let (planned, replies) = mpsc::channel();
         let thread_log = log.clone();
         let receiver = Worker::repeat(move || {
@@ -133,7 +134,8 @@ impl Log {
         key: &Key,
         link: impl FnOnce(Arrival) -> Option<Duration>,
     ) -> Option<PlannedReply> {
-        let (bytes, time) = (&frame.bytes, frame.wall_time);
+        let bytes = &frame.bytes;
+        let time = frame.wall_time;
         if let Some(position) = self.waiting.remove(bytes) {
             let ping = &mut self.pings[position];
             ping.rtt = Some(time.saturating_sub(ping.time));

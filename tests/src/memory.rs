@@ -29,7 +29,8 @@ pub fn descriptors(pid: u32) -> usize {
 
 /// Resident bytes that are the process's own, and those of mapped BPF maps.
 fn resident(smaps: &str) -> (f64, f64) {
-    let (mut own, mut table) = (0.0, 0.0);
+    let mut own = 0.0;
+    let mut table = 0.0;
     let mut in_map = false;
     let bytes = |kibibytes: &str| kibibytes.parse::<f64>().unwrap_or_default() * 1024.0;
     for line in smaps.lines() {

@@ -64,7 +64,8 @@ impl Net {
 
     /// The same for a wire with so many queues in each direction.
     pub fn plug_with_queues(&self, queues: usize) {
-        let (monitor, fleet) = (&self.monitor, &self.fleet);
+        let monitor = &self.monitor;
+        let fleet = &self.fleet;
         monitor.connect(fleet, WIRE, queues);
         // With it the fleet's end takes frames from the monitor's XDP, as network cards do.
         fleet.run("ethtool", &["-K", WIRE, "gro", "on"]);
@@ -90,7 +91,8 @@ impl Net {
     /// Returns one more monitor, with a wire of its own to the fleet's side, through which it also reaches the other monitors. It
     /// has the address 198.18.`number`.1, and `number` is 1 to 63.
     pub fn add_monitor(&self, number: u8) -> Namespace {
-        let (fleet, of) = (&self.fleet, format!("{WIRE}-{number}"));
+        let fleet = &self.fleet;
+        let of = format!("{WIRE}-{number}");
         let monitor = fleet.attach(&of);
         monitor.ip(&format!("addr add 198.18.{number}.1/24 dev {WIRE}"));
         fleet.ip(&format!("addr add 198.18.{number}.2/24 dev {of}"));

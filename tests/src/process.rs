@@ -35,10 +35,12 @@ impl Process {
     /// Starts the command inside the namespace. It ends with this process, even if that is killed.
     pub fn start(namespace: &Namespace, command: &mut Command) -> Self {
         kill_with_thread(command);
-        let (namespace, mut lent) = (namespace.clone(), mem::replace(command, Command::new("")));
+        let namespace = namespace.clone();
+        let mut lent = mem::replace(command, Command::new(""));
         let (started, result) = mpsc::channel();
         let parent = move || {
-            let (mut process, (alive, dropped)) = (Self::start_here(&mut lent), mpsc::channel());
+            let mut process = Self::start_here(&mut lent);
+            let (alive, dropped) = mpsc::channel();
             process.parent = Some(alive);
             let _ = started.send((process, lent));
             let _ = dropped.recv();

@@ -72,9 +72,12 @@ impl Server {
             Ok(socket.into())
         };
         let listener = Arc::new(namespace.enter(listen).expect("the port is free"));
-        let (shared, tls) = (Arc::<Mutex<Shared>>::default(), identity.map(tls));
+        let shared = Arc::<Mutex<Shared>>::default();
+        let tls = identity.map(tls);
         let start = |_| {
-            let (listener, shared, tls) = (listener.clone(), shared.clone(), tls.clone());
+            let listener = listener.clone();
+            let shared = shared.clone();
+            let tls = tls.clone();
             thread::spawn(move || {
                 while let Ok((stream, _)) = listener.accept() {
                     // Probes leave as they like.

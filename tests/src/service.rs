@@ -120,7 +120,8 @@ impl Service {
     /// It tells of this load and boot.
     #[must_use]
     pub const fn tells(mut self, health: u32, boot: u32) -> Self {
-        (self.first.health, self.first.boot) = (health, boot);
+        self.first.health = health;
+        self.first.boot = boot;
         self
     }
 
@@ -158,7 +159,8 @@ impl Service {
             acks: AtomicU64::new(0),
             wrong: AtomicU64::new(0),
         });
-        let (thread_shared, mut due) = (shared.clone(), Instant::now());
+        let thread_shared = shared.clone();
+        let mut due = Instant::now();
         Sender { shared, _worker: Worker::repeat(move || thread_shared.serve(&mut due)) }
     }
 }
@@ -181,7 +183,8 @@ impl Sender {
         let mut beats = self.shared.beats();
         // A process takes a while to start: its time is seen to be later than that of any before.
         thread::sleep(NAP);
-        (beats.next.epoch, beats.next.seq) = (new_epoch(), 1);
+        beats.next.epoch = new_epoch();
+        beats.next.seq = 1;
     }
 
     /// Sends the next beat.

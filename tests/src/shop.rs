@@ -66,7 +66,8 @@ pub struct Shop {
 impl Shop {
     /// Starts everything. Each balancer gets the plan's requests.
     pub fn start(plan: &ShopPlan, balancers: &[Balancer]) -> Self {
-        let (lan, files) = (Namespace::new(), Arc::new(Files::new()));
+        let lan = Namespace::new();
+        let files = Arc::new(Files::new());
         lan.ip(&format!("link add {SWITCH} up address 02:00:00:00:00:01 type bridge"));
         lan.ip(&format!("addr add 192.0.2.1/24 dev {SWITCH}"));
         let monitor_machine = plug_in(&lan, "mon-1", MONITOR);
@@ -126,7 +127,8 @@ impl Shop {
     }
 
     fn watch_haproxy(&mut self) {
-        let (socket, ever) = (self.files.path("Haproxy.sock"), self.ever_drained.clone());
+        let socket = self.files.path("Haproxy.sock");
+        let ever = self.ever_drained.clone();
         self.workers.push(Worker::repeat(move || {
             locked(&ever).extend(balancers::drained(&socket).unwrap_or_default());
             thread::sleep(10 * NAP);

@@ -110,7 +110,8 @@ impl<'net> Sites<'net> {
                 .to_owned();
         for rack in 1..=SITES.len() * RACKS_OF_SITE {
             for nth in 1..=HOSTS_OF_RACK {
-                let (address, site) = (host(rack, nth), SITES[site_of(rack)]);
+                let address = host(rack, nth);
+                let site = SITES[site_of(rack)];
                 let _ = writeln!(
                     config,
                     "  - {{name: h{rack}-{nth}, address: {address}, labels: {{site: {site}, rack: r{rack}}}}}"

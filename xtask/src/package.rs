@@ -120,7 +120,8 @@ fn debian_packages(root: &Path) -> Result<Vec<PathBuf>> {
         process::which("dpkg-shlibdeps").is_some(),
         "there is no dpkg-shlibdeps: install dpkg-dev"
     );
-    let (architecture, maintainer) = (Architecture::native()?, maintainer::find()?);
+    let architecture = Architecture::native()?;
+    let maintainer = maintainer::find()?;
     // Selecting one package would change the features of dependencies, and compile them again.
     let build = ["build", "--release", "--locked", "--target-dir", "target"];
     process::run(process::cargo().current_dir(root).args(build))?;
@@ -155,7 +156,8 @@ impl Release {
     fn pack(&mut self, root: &Path, maintainer: Option<&str>) -> Result<()> {
         let generator = self.native(Product::Full)?.dynamic.clone();
         for programs in &self.programs {
-            let (product, architecture) = (programs.product, programs.architecture);
+            let product = programs.product;
+            let architecture = programs.architecture;
             let name = product.static_program(architecture);
             let program = self.output.join(&name);
             fs::copy(&programs.standalone, &program)?;

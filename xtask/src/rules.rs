@@ -305,8 +305,8 @@ mod tests {
             rest.take_while(char::is_ascii_alphanumeric).collect()
         };
         for rule in shipped() {
-            let (data, templates) =
-                (rule["data"].as_array().unwrap(), rule["annotations"].to_string());
+            let data = rule["data"].as_array().unwrap();
+            let templates = rule["annotations"].to_string();
             let mut named: Vec<_> = templates.split(".Values.").skip(1).map(name).collect();
             for model in data.iter().map(|one| &one["model"]) {
                 match model["expression"].as_str() {

@@ -137,7 +137,8 @@ fn pong_from_the_address_before_a_move_is_stale() {
 #[test]
 fn other_hosts_count_only_until_the_name_has_matched() {
     let [db, web] = ["db-1", "web-9"].map(crate::host::short_identity);
-    let (row, check) = (row(), HostCheck::default());
+    let row = row();
+    let check = HostCheck::default();
     check.set_expected(db);
     let answer = |host, now| {
         let keys = settings().keys;
@@ -172,7 +173,8 @@ fn other_hosts_count_only_until_the_name_has_matched() {
 
 #[test]
 fn overdue_reply_explains_one_missed_ping_unless_it_is_a_copy() {
-    let (row, check) = (row(), HostCheck::default());
+    let row = row();
+    let check = HostCheck::default();
     let answer = |seq, now| {
         let packet = pong(seq, 100).encode(&settings().keys[0]);
         let pong = Pong::verify(&packet, ProbeKind::Heartprobe, &settings()).unwrap();

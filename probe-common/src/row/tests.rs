@@ -46,7 +46,8 @@ fn late_duplicate_does_not_make_a_pong_late() {
 #[test]
 fn reordered_pong_counts_but_is_not_the_newest() {
     let row = row();
-    let (first, second) = (row.open(), row.open());
+    let first = row.open();
+    let second = row.open();
     assert!(row.record(second, 2_000, false, 7, 8));
     assert!(row.record(first, 9_000, false, 1, 2));
     assert_eq!(row.pong(), (second, 2_000));
@@ -58,7 +59,8 @@ fn reordered_pong_counts_but_is_not_the_newest() {
 fn packed_fields_do_not_overlap() {
     let row = row();
     for (hop, interface) in [(HOP, 63), (70_000, 64 + 5), (0, 2)] {
-        let (hop, interface) = (HopIndex(hop), InterfaceIndex(interface));
+        let hop = HopIndex(hop);
+        let interface = InterfaceIndex(interface);
         let round = row.round();
         row.set_hop(hop);
         row.set_ingress(interface);
@@ -89,7 +91,8 @@ proptest! {
         3 => (0..80u32, any::<bool>()).prop_map(|(back, late)| RowEvent::Pong { back, late }),
     ], 1..400)) {
         let row = row();
-        let (mut good, mut late) = (HashSet::new(), HashSet::new());
+        let mut good = HashSet::new();
+        let mut late = HashSet::new();
         for event in events {
             match event {
                 RowEvent::Ping => { row.open(); }

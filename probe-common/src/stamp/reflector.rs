@@ -18,7 +18,8 @@ impl StampPacket {
         }
         let session = u32::from_be(estimate) & 0xffff;
         let estimate = u32::from_be(estimate) & !0xffff;
-        let ([a, b], [c, d]) = (ntp(sent), ntp(received));
+        let [a, b] = ntp(sent);
+        let [c, d] = ntp(received);
         let own = (ERROR_ESTIMATE << 16 | session).to_be();
         let ttl = ((ttl as u32) << 24).to_be();
         let answer: [u32; STAMP / 4] =
@@ -30,7 +31,8 @@ impl StampPacket {
 /// Converts ns since the Unix epoch to an NTP timestamp in network byte order.
 #[inline(always)]
 const fn ntp(unix: u64) -> [u32; 2] {
-    let (seconds, nanos) = (unix / SECOND + EPOCH, unix % SECOND);
+    let seconds = unix / SECOND + EPOCH;
+    let nanos = unix % SECOND;
     // Round up, so that a receiver that truncates gets the original ns.
     let fraction = (nanos << 32).div_ceil(SECOND);
     [(seconds as u32).to_be(), (fraction as u32).to_be()]

@@ -247,7 +247,8 @@ impl TestArgs {
             }
         };
         let mut event = ActionEvent::new(&rule.name, action, &subject, SystemTime::now());
-        (event.from, event.to) = (Some(from), to);
+        event.from = Some(from);
+        event.to = to;
         event.set_cause(CauseFacts::of_text("a test"));
         event = event.about(fleet, target);
         // The monitor knows it already.

@@ -360,7 +360,8 @@ impl ApiArgs {
         path: &str,
         convert: impl AsyncFnOnce(&ApiClient) -> anyhow::Result<anyhow::Result<()>>,
     ) -> anyhow::Result<ExitCode> {
-        let (client, runtime) = (self.client()?, runtime()?);
+        let client = self.client()?;
+        let runtime = runtime()?;
         let printed = match runtime.block_on(client.print_csv(path))? {
             Err(error) if TooOld::lacks(&error, "format") => runtime.block_on(convert(&client))?,
             printed => printed,

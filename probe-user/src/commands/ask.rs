@@ -58,8 +58,11 @@ impl AskArgs {
             }
         };
         let of = |key: &str| answer[key].as_str().unwrap_or_default().to_owned();
-        let (group, target, state) = (of("group"), of("target"), of("state"));
-        let (since, cause) = (of("since"), of("cause"));
+        let group = of("group");
+        let target = of("target");
+        let state = of("state");
+        let since = of("since");
+        let cause = of("cause");
         let maintenance = answer["maintenance"].as_str();
         let maintenance =
             maintenance.map_or_else(String::new, |why| format!("; in maintenance: {why}"));

@@ -187,7 +187,8 @@ impl fmt::Display for ConfigReport<'_> {
         }
         for source in &config.sources {
             if source.files().is_ok_and(|files| files.is_empty()) {
-                let (files, group) = (&source.lists, source.group());
+                let files = &source.lists;
+                let group = source.group();
                 writeln!(f, "warning: group {group}: no file matches {files}")?;
             }
         }
@@ -251,7 +252,8 @@ impl ConfigReport<'_> {
         for (class, &[v4, v6]) in
             config.classes.iter().zip(hosts).filter(|(_, hosts)| **hosts != [0, 0])
         {
-            let (pings, beats) = (pings(class, [v4, v6]), beats(class, [v4, v6]));
+            let pings = pings(class, [v4, v6]);
+            let beats = beats(class, [v4, v6]);
             let of_pings = |text: String| {
                 if class.pinged { text } else { "-".to_owned() }
             };

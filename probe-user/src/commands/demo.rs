@@ -128,7 +128,8 @@ struct Demo {
 impl Demo {
     fn start(listener: TcpListener) -> anyhow::Result<Self> {
         let storage = StorageFolder::temporary()?;
-        let (story, key) = (Arc::new(Story::new(storage.path.clone())), rand::random());
+        let story = Arc::new(Story::new(storage.path.clone()));
+        let key = rand::random();
         let network = DemoNetwork::create();
         let (socket, addresses) = network.open().context("opening the hosts' UDP socket")?;
         let config = config::write_config(&storage.path, &addresses, key)

@@ -170,7 +170,8 @@ impl PrintedEvents {
 
 /// Prints events until it is interrupted.
 async fn follow(api: &ApiArgs, first: &str, next: &str) -> anyhow::Result<ExitCode> {
-    let (mut path, mut printed) = (first, PrintedEvents::default());
+    let mut path = first;
+    let mut printed = PrintedEvents::default();
     loop {
         let page: EventPage<ListedEvent> = match api.ask(Method::GET, path, Bytes::new()).await? {
             Ok(answer) => read(&answer)?,

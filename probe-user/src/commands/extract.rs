@@ -66,7 +66,8 @@ impl ExtractArgs {
     pub fn run(self) -> anyhow::Result<ExitCode> {
         self.write()?;
         let count = FILES.len() + MANUAL.len() + APPENDICES.len() + compat::MOVED_PAGES.len();
-        let (folder, program) = (self.folder.display(), &self.program);
+        let folder = self.folder.display();
+        let program = &self.program;
         stdout::print(format_args!(
             "wrote {count} files to {folder}:\n  \
              *.service     systemd units, which start {program}\n  \

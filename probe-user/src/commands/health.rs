@@ -40,7 +40,8 @@ impl HealthArgs {
             async { anyhow::Ok(timeout(ANSWER_TIMEOUT, client.send(request, MAX_ANSWER)).await??) };
         let answer = runtime()?.block_on(answer);
         let answer = answer.map_err(|error| unanswered(url, &error))?;
-        let (status, text) = (answer.status(), String::from_utf8_lossy(answer.body()));
+        let status = answer.status();
+        let text = String::from_utf8_lossy(answer.body());
         let said = text.lines().next().unwrap_or_default();
         anyhow::ensure!(status == StatusCode::OK, "{url} answered {status}: {said}");
         stdout::line(format_args!("{said}"))?;

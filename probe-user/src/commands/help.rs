@@ -38,7 +38,8 @@ pub const MANUAL: &str = "The manual, which help and messages cite as docs/NAME.
 pub fn template<Commands: Subcommand>() -> String {
     let program = Commands::augment_subcommands(Command::new("heartprobe"));
     let styles = program.get_styles();
-    let (header, literal) = (styles.get_header(), styles.get_literal());
+    let header = styles.get_header();
+    let literal = styles.get_literal();
     let template = fmt::from_fn(|f| {
         f.write_str("{about-with-newline}\n{usage-heading} {usage}\n")?;
         for (heading, names) in GROUPS {

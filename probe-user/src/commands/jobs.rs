@@ -111,7 +111,9 @@ fn with_runs(page: &JobPage) -> (String, bool) {
 fn write_refusals(f: &mut fmt::Formatter<'_>, page: &JobPage) -> fmt::Result {
     for job in &page.jobs {
         if let Some(refusal) = &job.refusal {
-            let (id, at, reason) = (&job.id, time(Some(&refusal.time)), &refusal.reason);
+            let id = &job.id;
+            let at = time(Some(&refusal.time));
+            let reason = &refusal.reason;
             writeln!(f, "warning: a request for {id} was refused at {at}: {reason}")?;
         }
     }
@@ -122,7 +124,8 @@ fn write_outputs(f: &mut fmt::Formatter<'_>, page: &JobPage) -> fmt::Result {
     for job in &page.jobs {
         for run in &job.runs {
             if let Some(output) = &run.output {
-                let (id, ended) = (&job.id, time(run.ended.as_deref()));
+                let id = &job.id;
+                let ended = time(run.ended.as_deref());
                 writeln!(f, "\noutput of {id}, which failed at {ended}:")?;
                 for line in output.lines() {
                     writeln!(f, "    {line}")?;

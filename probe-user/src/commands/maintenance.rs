@@ -168,7 +168,9 @@ fn names(window: &MaintenanceReport) -> String {
 /// Returns a line for each window that was ended. Its planned end no longer matters.
 fn ended_text(windows: &[MaintenanceReport]) -> String {
     let lines = windows.iter().map(|window| {
-        let (hosts, id, reason) = (&window.hosts, &window.id, &window.reason);
+        let hosts = &window.hosts;
+        let id = &window.id;
+        let reason = &window.reason;
         let verb = if window.planned { "removed" } else { "ended" };
         format!("{verb}: maintenance of {hosts} ({reason}), id {id}\n")
     });

@@ -130,7 +130,9 @@ mod tests {
     #[test]
     fn empty_period_is_refused_only_on_request() {
         for (since, until) in [("2026-01-31", "2026-01-31"), ("1h", "2h")] {
-            let (since, until, zone) = (Some(since), Some(until), Some("+05:30"));
+            let since = Some(since);
+            let until = Some(until);
+            let zone = Some("+05:30");
             read(since, until, zone).unwrap();
             let error = read_nonempty(since, until, zone).unwrap_err();
             assert!(error.to_string().contains("before --until"), "{error}");

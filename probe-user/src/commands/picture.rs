@@ -56,8 +56,8 @@ pub async fn draw(
 /// Returns the cells of a terminal as SVG, on a dark background.
 fn svg(buffer: &Buffer) -> String {
     let place = |cells: u16, size: f64| MARGIN + f64::from(cells) * size;
-    let (width, height) =
-        (place(buffer.area.width, WIDTH) + MARGIN, place(buffer.area.height, HEIGHT) + MARGIN);
+    let width = place(buffer.area.width, WIDTH) + MARGIN;
+    let height = place(buffer.area.height, HEIGHT) + MARGIN;
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width:.0} {height:.0}\" font-size=\"14\" \
          font-family=\"'DejaVu Sans Mono', Menlo, Consolas, monospace\">\n\
@@ -74,7 +74,8 @@ fn svg(buffer: &Buffer) -> String {
                 .unzip();
             let text = text.replace('<', "&lt;");
             if run[0].1.modifier.contains(Modifier::REVERSED) {
-                let (x, y) = (place(run[0].0, WIDTH), place(line - 1, HEIGHT));
+                let x = place(run[0].0, WIDTH);
+                let y = place(line - 1, HEIGHT);
                 let width = run.len() as f64 * WIDTH;
                 writeln!(
                     svg,
@@ -83,7 +84,8 @@ fn svg(buffer: &Buffer) -> String {
                 .unwrap();
             }
             if !text.is_empty() {
-                let (places, y) = (places.join(" "), place(line, HEIGHT) - 4.0);
+                let places = places.join(" ");
+                let y = place(line, HEIGHT) - 4.0;
                 let style = style(run[0].1);
                 writeln!(svg, "<text {style} y=\"{y:.1}\" x=\"{places}\">{text}</text>").unwrap();
             }

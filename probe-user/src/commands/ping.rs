@@ -228,7 +228,8 @@ impl PingArgs {
             "--source-address and {text} are of different address families"
         );
         let mut host = PingedHost::new(text, *address);
-        (host.dns_name, host.http) = (dns_name, http);
+        host.dns_name = dns_name;
+        host.http = http;
         Ok(host)
     }
 }

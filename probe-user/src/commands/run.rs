@@ -332,7 +332,8 @@ impl RunArgs {
         let live = &exporter.live;
         let mut readers = JoinSet::new();
         readers.spawn(report(exporter.clone()));
-        let (log, save) = (monitor::log_changes(live.clone()), saver.clone().run());
+        let log = monitor::log_changes(live.clone());
+        let save = saver.clone().run();
         readers.spawn(supervisor::task("event-log", Duty::Auxiliary, log));
         readers.spawn(supervisor::task("saver", Duty::Auxiliary, save));
         readers

@@ -376,7 +376,8 @@ mod tests {
             let fleet = format!(r#"{{"fit": true, "groups": [{group}]}}"#);
             serde_json::from_str(&fleet).unwrap()
         };
-        let (all, some): (FleetSummary, FleetSummary) = (group(2), group(1));
+        let all: FleetSummary = group(2);
+        let some: FleetSummary = group(1);
         assert_eq!(PluginStatus::of(&all), PluginStatus::Ok);
         assert_eq!(PluginStatus::of(&some), PluginStatus::Critical);
         assert_eq!(
@@ -414,7 +415,8 @@ mod tests {
     fn hosts_behind_a_dead_parent_and_known_dead_hosts_are_counted() {
         let mut fleet = fleet(r#""fit": true"#, r#""dead": 3, "unknown": 82"#);
         let group = &mut fleet.groups[0];
-        (group.behind, group.known_dead) = (80, 2);
+        group.behind = 80;
+        group.known_dead = 2;
         group.maintenance.insert("dead".to_owned(), 2);
         assert_eq!(
             text(&fleet, "", ""),

@@ -83,7 +83,8 @@ impl TargetsArgs {
             ]);
             format!("targets?{filters}")
         };
-        let (api, runtime) = (self.api.client()?, runtime()?);
+        let api = self.api.client()?;
+        let runtime = runtime()?;
         if self.csv {
             return runtime.block_on(print_all(&api, |after| path(None, after)));
         }

@@ -46,7 +46,8 @@ pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, St
 /// Has it ping for `window`.
 pub fn round_trips(fleet: &Fleet, load: Load, window: Duration) -> Result<RoundTrips, String> {
     run(fleet, load, |_, asked| {
-        let (started, failures) = (Instant::now(), asked.failures.load(Relaxed));
+        let started = Instant::now();
+        let failures = asked.failures.load(Relaxed);
         thread::sleep(window);
         let times = asked.round_trips.lock().expect("no worker panics").clone();
         let lost = asked.failures.load(Relaxed) - failures;
@@ -75,7 +76,8 @@ fn run<T>(
                 .skip(worker)
                 .step_by(workers)
                 .collect();
-            let (asked, at) = (&asked, exporter.at);
+            let asked = &asked;
+            let at = exporter.at;
             let connect = move || fleet.net.monitor.enter(|| Connection::open(at));
             scope.spawn(move || {
                 // What goes wrong shows in the counts.

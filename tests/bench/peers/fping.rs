@@ -57,7 +57,8 @@ pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, St
 
 /// Pings for about `window`.
 pub fn round_trips(fleet: &Fleet, load: Load, window: Duration) -> Result<RoundTrips, String> {
-    let (list, rounds) = (hosts_file(load.hosts), load.rounds(window));
+    let list = hosts_file(load.hosts);
+    let rounds = load.rounds(window);
     let mut command = command(&list, load.hosts, load.interval.as_secs_f64(), rounds.into());
     RoundTrips::of_command(fleet, &mut command, load.hosts * rounds, round_trip)
 }

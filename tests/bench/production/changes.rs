@@ -23,9 +23,11 @@ pub const UNTIL_PAGE: Duration = Duration::from_secs(35);
 /// Compares two windows in which one host is replaced with two idle ones. Each window has one
 /// scrape. The monitor also has work that is due once a minute, so the result is rough.
 pub fn replace_one_host(setup: &mut Setup<'_>, hosts: &Hosts) {
-    let (mut slowest, pages) = (Duration::ZERO, setup.pages.len());
+    let mut slowest = Duration::ZERO;
+    let pages = setup.pages.len();
     let windows = [None, Some(0), Some(1), None].map(|turn| {
-        let (start, before) = (Instant::now(), cpu_outside_probers(&setup.daemon));
+        let start = Instant::now();
+        let before = cpu_outside_probers(&setup.daemon);
         if let Some(turn) = turn {
             slowest = slowest.max(setup::replace_host(&setup.daemon, hosts, setup.lists, turn));
         }
@@ -45,7 +47,8 @@ pub fn replace_one_host(setup: &mut Setup<'_>, hosts: &Hosts) {
 
 /// Reloads a configuration with one more group.
 pub fn reload(setup: &mut Setup<'_>, hosts: &Hosts) {
-    let (unsent, start) = (setup.daemon.counts().unsent, Instant::now());
+    let unsent = setup.daemon.counts().unsent;
+    let start = Instant::now();
     setup::add_group(&setup.daemon, setup.lists);
     println!("A reload takes {}.\n", time(start.elapsed().as_secs_f64()));
     // A later page counts against the restart.
@@ -56,7 +59,9 @@ pub fn reload(setup: &mut Setup<'_>, hosts: &Hosts) {
 pub fn restart(mut setup: Setup<'_>, net: &Net, hosts: &Hosts) {
     // The monitor saves its counters.
     let unsent = setup.daemon.counts().unsent;
-    let (start, mut stop, daemon) = (Instant::now(), 0.0, setup.daemon);
+    let start = Instant::now();
+    let mut stop = 0.0;
+    let daemon = setup.daemon;
     setup.daemon = with_priority(PRIORITY, || {
         daemon.restart_unready(Signal::TERM, || stop = start.elapsed().as_secs_f64())
     });
@@ -81,10 +86,12 @@ fn aftermath(
     unsent: u64,
     length: Duration,
 ) -> Aims {
-    let (end, mut false_verdicts) = (Instant::now() + length, 0);
+    let end = Instant::now() + length;
+    let mut false_verdicts = 0;
     let pages = setup.pages.len();
     let last = loop {
-        let (now, reading) = (Instant::now(), Reading::take(&setup.daemon, hosts));
+        let now = Instant::now();
+        let reading = Reading::take(&setup.daemon, hosts);
         false_verdicts = false_verdicts.max(reading.false_verdicts);
         if now >= end {
             break reading;

@@ -103,7 +103,8 @@ fn with_monitor<T>(
     is_alone: bool,
     work: impl FnOnce(&mut Setup<'_>) -> T,
 ) -> T {
-    let (lists, data) = (folder(), folder());
+    let lists = folder();
+    let data = folder();
     let _alertmanager = (!is_alone).then(|| start_alertmanager(net, data.path()));
     let mut setup = Setup::start(net, inventory, lists.path(), is_alone);
     let _browser = (!is_alone).then(|| start_browser(net));
@@ -129,7 +130,8 @@ fn measure(
     pings: &Footprint,
 ) -> Vec<Aim> {
     let sent = || agents.counts().expect("the agents run");
-    let (counts, beats) = (setup.daemon.counts(), sent());
+    let counts = setup.daemon.counts();
+    let beats = sent();
     let began = Instant::now();
     let calm = Footprint::measure(setup, Some(agents));
     calm.print_beside(pings);
@@ -148,7 +150,8 @@ fn measure(
     wrong.extend(wrong_verdicts(&setup.daemon, hosts, &zombies));
     print_incidents(&setup.daemon);
 
-    let (counts, beats) = (setup.daemon.counts().since(&counts), sent().since(beats));
+    let counts = setup.daemon.counts().since(&counts);
+    let beats = sent().since(beats);
     let delayed = Duration::from_nanos(beats.delay).div_duration_f64(began.elapsed());
     let mut aims = vec![
         at_most("heartbeats that the agents had no time for", delayed, 0.1, percent),

@@ -95,7 +95,8 @@ impl Hosts {
         self.simulation.faulty = permille.map(|permille| self.simulation.hosts / 1_000 * permille);
         self.kernel.set(&self.simulation).expect("it has the map");
         self.start = Instant::now();
-        let (start, stop) = (self.start, AtomicBool::new(false));
+        let start = self.start;
+        let stop = AtomicBool::new(false);
         thread::scope(|scope| {
             scope.spawn(|| answer_late_hosts(net, start, &stop));
             // A thread of its own, so that its panic ends the other one.
@@ -123,7 +124,8 @@ impl Hosts {
 
     /// Returns what happens to heartbeats while the first `dead` services are dead.
     pub fn beat_faults(&self, dead: u32) -> impl Fn(Transmission) -> Delivery + use<> {
-        let (fleet, start) = (self.simulation, self.start);
+        let fleet = self.simulation;
+        let start = self.start;
         move |beat| {
             let (Some(number), Some(host)) = (fleet.number(beat.host), beat.host.v4()) else {
                 return Delivery::Stopped;
@@ -165,7 +167,8 @@ fn answer_late_hosts(net: &Net, start: Instant, stop: &AtomicBool) {
     let any = SocketAddr::from(([0; 4], REFLECTOR_PORT));
     let socket = net.fleet.enter(|| Socket::bind(any, &options));
     let socket = socket.expect("the namespace is ours");
-    let (mut inbox, mut outbox): (Inbox, Outbox) = (Inbox::new(BATCH), Outbox::new());
+    let mut inbox: Inbox = Inbox::new(BATCH);
+    let mut outbox: Outbox = Outbox::new();
     let mut delayed = VecDeque::new();
     while !stop.load(Relaxed) {
         thread::sleep(PAUSE);

@@ -90,7 +90,8 @@ impl Inventory {
     fn list(self, site: u32, changes: u32) -> Value {
         let size = self.size_of(site);
         let target = |host: u32| {
-            let (turn, place) = (host % REPLACED, host / REPLACED);
+            let turn = host % REPLACED;
+            let place = host / REPLACED;
             let replacement = size + turn * size.div_ceil(REPLACED) + place;
             let host = if turn < changes { replacement } else { host };
             address(site, host).to_string()

@@ -18,7 +18,8 @@ use crate::{
 pub fn run(plan: &Plan) {
     let inventory = Inventory { has_unique_label: true, ..Inventory::of(plan) };
     progress("unique labels", inventory.hosts);
-    let (fleet, lists) = (Fleet::without_reflector(), folder());
+    let fleet = Fleet::without_reflector();
+    let lists = folder();
     Hosts::attach(&fleet.net, inventory).with_faults(&fleet.net, |hosts| {
         let daemon = setup::start_monitor(&fleet.net, inventory, lists.path());
         let peak = |when: &str| {

@@ -61,7 +61,9 @@ pub struct Phase {
 impl Reading {
     pub fn take(daemon: &Daemon<'_>, hosts: &Hosts) -> Self {
         let before = CpuTime::now(daemon);
-        let (text, mut counts, mut false_verdicts) = (daemon.metrics(), Counts::now(), 0);
+        let text = daemon.metrics();
+        let mut counts = Counts::now();
+        let mut false_verdicts = 0;
         let cpu = [before, CpuTime::now(daemon)];
         let read = metrics::read_some(text.as_bytes(), &["state"], |sample| {
             if sample.name == "heartprobe_target_state" && sample.value as u8 > State::Up as u8 {
@@ -82,7 +84,8 @@ impl Phase {
                 setup.query(&format!("max_over_time({series}{{job='{job}'}}[{PHASE:?}])"))
             })
         });
-        let ([_, start], [end, scraped]) = (&before.cpu, &after.cpu);
+        let [_, start] = &before.cpu;
+        let [end, scraped] = &after.cpu;
         let seconds = (end.at - start.at).as_secs_f64();
         let used = |(name, cpu): (&String, &f64)| {
             let used = cpu - start.threads.get(name).unwrap_or(&0.0);

@@ -96,7 +96,8 @@ pub fn print_cost(rounds: &[Round]) {
 /// Prints what the outage adds to the cost of a ping, within each round.
 pub fn print_outage_cost(rounds: &[Round]) {
     let aims = rounds.iter().enumerate().map(|(index, round)| {
-        let ([calm, down], number) = (round.per_ping, index + 1);
+        let [calm, down] = round.per_ping;
+        let number = index + 1;
         let what = format!("round {number}, CPU per ping with the site down, relative to calm");
         at_most(&what, down / calm, 1.15, digits)
     });

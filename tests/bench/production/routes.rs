@@ -32,8 +32,11 @@ fn add_route(number: u32) -> String {
 /// Measures and prints the monitor's CPU use.
 pub fn run(plan: &Plan) {
     progress("changing routes", TARGETS);
-    let (fleet, files, mut batch) = (Fleet::of(Engine::SocketTc), folder(), String::new());
-    let (namespace, file) = (&fleet.net.monitor, files.path().join("routes"));
+    let fleet = Fleet::of(Engine::SocketTc);
+    let files = folder();
+    let mut batch = String::new();
+    let namespace = &fleet.net.monitor;
+    let file = files.path().join("routes");
     for number in 0..ROUTES {
         let _ = writeln!(batch, "{}", add_route(number));
     }
@@ -44,7 +47,8 @@ pub fn run(plan: &Plan) {
     daemon.until_targets(TARGETS.into(), "up", WITHIN);
 
     let cpu = || cost::cpu_time(daemon.id()).expect("the monitor runs");
-    let (start, before) = (Instant::now(), cpu());
+    let start = Instant::now();
+    let before = cpu();
     for second in 0..plan.window.as_secs() as u32 {
         namespace.ip(&add_route(ROUTES + second));
         thread::sleep(Duration::from_secs(1));

@@ -30,7 +30,8 @@ impl Policer {
             return true;
         }
         let earned = bucket.rate * now.saturating_sub(bucket.at).as_secs_f64();
-        (bucket.spent, bucket.at) = ((bucket.spent - earned).max(0.0), now);
+        bucket.spent = (bucket.spent - earned).max(0.0);
+        bucket.at = now;
         let passes = bucket.spent + 1.0 <= BURST;
         bucket.spent += f64::from(passes);
         passes

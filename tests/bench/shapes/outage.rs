@@ -48,7 +48,8 @@ impl Costs {
     pub fn measure(shape: Shape) -> Self {
         during_outage(shape, |daemon, lists| {
             let used = || [threads(daemon)["prober"], cpu_outside_probers(daemon)];
-            let (killed, before) = (Instant::now(), used());
+            let killed = Instant::now();
+            let before = used();
             // Requests cost CPU time, so polling begins only shortly before the last verdict.
             thread::sleep(3 * shape.interval());
             let judged = until_judged(daemon, "critical", &shape.verdicts());
@@ -83,7 +84,8 @@ pub struct ThreadLoad {
 
 impl ThreadLoad {
     pub fn over(window: Duration, daemon: &Daemon<'_>) -> Self {
-        let (before, total) = (threads(daemon), cpu_outside_probers(daemon));
+        let before = threads(daemon);
+        let total = cpu_outside_probers(daemon);
         thread::sleep(window);
         let mut after = threads(daemon);
         after.remove("prober");
@@ -106,7 +108,8 @@ impl ThreadLoad {
 /// Starts a monitor, waits until all hosts are up, and silences the first site. `measure` also
 /// gets the folder of the lists.
 pub fn during_outage<T>(shape: Shape, measure: impl FnOnce(&Daemon<'_>, &Path) -> T) -> T {
-    let (fleet, lists) = (Fleet::without_reflector(), folder());
+    let fleet = Fleet::without_reflector();
+    let lists = folder();
     // Every address of its ten sites answers.
     let sites = Inventory { hosts: MOST / 2, has_unique_label: false, has_services: false };
     let mut hosts = Hosts::attach(&fleet.net, sites);

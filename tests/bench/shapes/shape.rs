@@ -141,7 +141,8 @@ impl Shape {
 
     fn item(self, host: u32, replaced: u32) -> Value {
         let rack = self.rack(host);
-        let (address, switch) = (self.address(host, replaced), self.part(rack, self.racks).start);
+        let address = self.address(host, replaced);
+        let switch = self.part(rack, self.racks).start;
         let mut labels = json!({"site": self.site(host), "rack": format!("r{rack}")});
         if self.has_parents && host != switch {
             labels["switch"] = json!(self.address(switch, replaced));

@@ -59,7 +59,8 @@ fn run(namespace: &Namespace, arguments: &[&str]) -> String {
 #[test]
 fn drain_and_failing_restart_are_in_the_page_and_on_every_monitor() {
     require_root!();
-    let (cluster, files) = (Cluster::new(3), folder());
+    let cluster = Cluster::new(3);
+    let files = folder();
     let [host, _alive] = cluster.start_hosts();
     let rest = fleet(&[HOST, ALIVE]) + &RULES.replace("FOLDER", files.path().to_str().unwrap());
     let start = |number| {
@@ -117,7 +118,8 @@ fn drain_and_failing_restart_are_in_the_page_and_on_every_monitor() {
 fn new_leader_counts_repeat_from_the_last_run() {
     const REPEAT: u64 = 20;
     require_root!();
-    let (cluster, files) = (Cluster::new(3), folder());
+    let cluster = Cluster::new(3);
+    let files = folder();
     let [host, _alive] = cluster.start_hosts();
     let file = files.path().join("runs");
     let rest = format!(

@@ -67,7 +67,8 @@ fn returned_leader_sends_nothing_stale_and_lists_what_it_missed() {
     }
 
     let first = poll(WITHIN, || monitors.iter().position(leads)).unwrap();
-    let (returned, stayed) = (&monitors[first], &monitors[(first + 1) % 3]);
+    let returned = &monitors[first];
+    let stayed = &monitors[(first + 1) % 3];
     cluster.set_reachable(first as u8, false);
     returned.until("it has no quorum", WITHIN, |scrape| {
         scrape.count("heartprobe_cluster_quorum", &[]) == Some(0)

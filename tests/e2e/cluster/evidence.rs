@@ -24,7 +24,8 @@ fn start<'a>(cluster: &'a Cluster, number: usize, config: &str) -> Daemon<'a> {
 }
 
 fn start_agent(cluster: &Cluster, folder: &Path, name: &str, address: &str) -> Process {
-    let (file, monitors) = (folder.join(name), cluster.addresses().join(", "));
+    let file = folder.join(name);
+    let monitors = cluster.addresses().join(", ");
     let config = format!(
         "host: {name}\nmonitors: [{monitors}]\nbeat_interval: 200ms\nsocket: off\n\
          reflect: {{listen: ['{address}:4862']}}\n"
@@ -61,8 +62,10 @@ fn actions(file: &Path) -> String {
 /// Breaks the rack with these firewall rules. The third monitor has its own probe, and notices each
 /// rule before the next one applies.
 fn rack_pages(third_probe: &str, rules: &[&str], verdict: State, kind: &str) {
-    let (cluster, files) = (Cluster::new(3), folder());
-    let (hosts, file) = (&cluster.net.fleet, files.path().join("messages"));
+    let cluster = Cluster::new(3);
+    let files = folder();
+    let hosts = &cluster.net.fleet;
+    let file = files.path().join("messages");
     let _server = Server::start(hosts, "0.0.0.0:22", None);
     // Without names, the port would be part of a target's label.
     let targets = RACK.map(|name| format!("{{name: {name}, address: 198.19.1.{}}}", &name[1..]));
@@ -130,7 +133,8 @@ fn older_kind_of_probe_does_not_veto_the_page() {
 fn new_monitor_learns_who_owned_a_reused_address() {
     const ADDRESS: &str = "198.18.0.2";
     require_root!();
-    let (cluster, files) = (Cluster::new(3), folder());
+    let cluster = Cluster::new(3);
+    let files = folder();
     for number in 1..3 {
         let route = format!("route add 198.18.{number}.1 via 198.18.{number}.1 src {ADDRESS}");
         cluster.net.fleet.ip(&route);
@@ -182,7 +186,8 @@ fn shared_match_does_not_follow_a_host_to_its_standby() {
     const OLD: &str = "198.19.1.1";
     const STANDBY: &str = "198.19.1.2";
     require_root!();
-    let (cluster, files) = (Cluster::new(3), folder());
+    let cluster = Cluster::new(3);
+    let files = folder();
     let [original, _standby] = [("db-1", OLD), ("db-2", STANDBY)]
         .map(|(name, address)| start_agent(&cluster, files.path(), name, address));
     let config = |address: &str| {
@@ -211,8 +216,10 @@ fn shared_match_does_not_follow_a_host_to_its_standby() {
 fn host_does_not_page_between_two_heartbeats() {
     const HOST: &str = "198.19.1.1";
     require_root!("nft");
-    let (cluster, files) = (Cluster::new(3), folder());
-    let (hosts, file) = (&cluster.net.fleet, files.path().join("messages"));
+    let cluster = Cluster::new(3);
+    let files = folder();
+    let hosts = &cluster.net.fleet;
+    let file = files.path().join("messages");
     let config = format!(
         "{}    probe: icmp\n    services: [cron]\n    session_timeout: 3m\n{}",
         fleet(&[HOST]),

@@ -60,7 +60,8 @@ struct Trial<'net> {
 impl<'net> Trial<'net> {
     /// Starts the monitors. `settings` continue the section `cluster`.
     fn start(cluster: &'net Cluster, settings: &str) -> Self {
-        let (fleet, addresses) = (Racks::start(&cluster.net, 6, 4), cluster.addresses());
+        let fleet = Racks::start(&cluster.net, 6, 4);
+        let addresses = cluster.addresses();
         for (rack, nth) in ALREADY_DOWN {
             fleet.kill(&host(rack, nth));
         }
@@ -109,7 +110,8 @@ impl<'net> Trial<'net> {
 
     fn logs(&self) -> String {
         let logs: Vec<_> = self.monitors.iter().map(Daemon::log).collect();
-        let (leader, messages) = (self.leader, self.pager.with(""));
+        let leader = self.leader;
+        let messages = self.pager.with("");
         format!("mon-{leader} led; the pager got {messages:#?}\n{}", logs.join("\n"))
     }
 
@@ -266,7 +268,8 @@ fn healthy_cluster_sends_each_page_once_to_a_slow_receiver() {
 #[test]
 fn minority_that_regains_its_uplink_restarts_no_healthy_host() {
     require_root!("nft");
-    let (cluster, files) = (Cluster::new(5), folder());
+    let cluster = Cluster::new(5);
+    let files = folder();
     let file = files.path().join("restarted");
     // With `up_after`, the minority reconnects well before it has found its hosts alive again.
     let settings = format!(
@@ -294,7 +297,8 @@ fn minority_that_regains_its_uplink_restarts_no_healthy_host() {
     }
 
     // The leader and its neighbour still reach each other.
-    let (router, addresses) = (&cluster.net.fleet, cluster.addresses());
+    let router = &cluster.net.fleet;
+    let addresses = cluster.addresses();
     let neighbour = trial.followers().next().unwrap();
     let minority = format!("{{ {}, {} }}", addresses[trial.leader], addresses[neighbour]);
     for (inside, outside) in [("saddr", "daddr"), ("daddr", "saddr")] {

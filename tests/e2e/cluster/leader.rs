@@ -404,7 +404,8 @@ fn restart_continues_when_the_leader_is_killed() {
     let [host, _alive] = cluster.start_hosts();
     let folder = folder();
     let [log, go_on] = ["log", "go-on"].map(|name| folder.path().join(name));
-    let (log_path, go_on_path) = (log.display(), go_on.display());
+    let log_path = log.display();
+    let go_on_path = go_on.display();
     // The first one outlives its monitor, which is killed meanwhile.
     let restart = format!(
         "echo begin >>{log_path}; for i in $(seq 600); do test -e {go_on_path} && break; sleep 0.1; done; echo end >>{log_path}"

@@ -224,9 +224,11 @@ fn assert_graphs_name_their_shard(monitor: &Daemon<'_>, namespace: &Namespace) {
 fn backup_of_a_running_monitor_restores_its_past() {
     require_root!();
     let net = Net::new();
-    let (fleet, files, backups) = (Racks::start(&net, 3, 4), folder(), folder());
-    let (config, storage) =
-        (format!("{DEFAULTS}{}", fleet.configure(files.path())), files.path().to_owned());
+    let fleet = Racks::start(&net, 3, 4);
+    let files = folder();
+    let backups = folder();
+    let config = format!("{DEFAULTS}{}", fleet.configure(files.path()));
+    let storage = files.path().to_owned();
     let manual =
         fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/operating.md")).unwrap();
     let run_from_manual = |start: &str| {

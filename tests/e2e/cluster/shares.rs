@@ -43,7 +43,8 @@ impl SharedFleet {
 
     /// Starts the monitor with this number.
     fn start(&self, number: usize) -> Daemon<'_> {
-        let (observers, groups) = (self.observers, &self.groups);
+        let observers = self.observers;
+        let groups = &self.groups;
         let rest = format!("  observers: {observers}\nengine: socket\nxdp: off\n{groups}");
         let config = configure(number, &self.cluster.addresses(), &rest);
         self.cluster.start_by(heartprobe(), number, &config)

@@ -133,16 +133,19 @@ fn both_paths_give_the_same_answers() {
     require_root!();
     for (top, [host, neighbour, monitor]) in [("", IPV4), (AT_TC, IPV6), (AT_XDP, IPV4)] {
         eprintln!("{top:?}");
-        let (net, is_ebpf) = (Net::new(), !top.is_empty());
+        let net = Net::new();
+        let is_ebpf = !top.is_empty();
         let daemon = start(&net, top, host);
         let mut sender = Sender::new(&net, host, monitor);
         sender.until_acked_by(is_ebpf);
-        let (first, plain) = (sender.last, sender.next().with_ack(true));
+        let first = sender.last;
+        let plain = sender.next().with_ack(true);
         assert_eq!(sender.exchange(plain, plain.ack()), is_ebpf);
         assert!(!sender.exchange(first, ack(first)), "a repeat");
 
         // An answer to one of these would arrive before the refusal below.
-        let (next, other) = (sender.next(), Sender::new(&net, neighbour, monitor));
+        let next = sender.next();
+        let other = Sender::new(&net, neighbour, monitor);
         sender.send(next, &Key::default());
         other.send(next, &OLD_KEY);
         let unknown = Message { sent: 1, ..next };
@@ -208,7 +211,8 @@ fn hung_or_killed_monitor_sends_no_ack_after_its_lease() {
 #[ignore = "needs the module 8021q: see cargo xtask kernels"]
 fn acks_keep_their_vlan() {
     require_root!();
-    let (net, [host, ..]) = (Net::new(), IPV4);
+    let net = Net::new();
+    let [host, ..] = IPV4;
     for (side, address) in [(&net.monitor, 1), (&net.fleet, 2)] {
         side.ip("link add link hp0 name vlan7 type vlan id 7");
         side.ip(&format!("addr add 198.18.1.{address}/24 dev vlan7"));

@@ -285,7 +285,8 @@ fn senders_follow_a_monitor_to_its_new_address() {
 #[test]
 fn host_stays_dead_when_another_takes_its_address() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let agent = |name: &str, address: &str| {
         let file = files.path().join(name);
         let config = format!(

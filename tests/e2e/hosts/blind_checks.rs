@@ -52,7 +52,8 @@ struct Host {
 
 impl Host {
     fn new() -> Self {
-        let (net, files) = (Net::new(), folder());
+        let net = Net::new();
+        let files = folder();
         chown(files.path(), Some(NOBODY), None).unwrap();
         let monitor = net.monitor.enter(Hearing::new);
         let host = Self { net, monitor, files };
@@ -245,7 +246,8 @@ fn trial_warns_of_another_user_and_of_a_unit_without_a_process() {
             trial.ended().is_some()
         };
         assert!(eventually(RUN, ended));
-        let (code, said) = (trial.exit(RUN).code(), trial.stdout());
+        let code = trial.exit(RUN).code();
+        let said = trial.stdout();
         assert_eq!(code, Some(0), "{said}");
         let umbrella = "WARNING: umbrella.service is active without a process";
         assert!(said.contains(umbrella) && said.contains("works"), "{said}");

@@ -41,7 +41,8 @@ fn names() -> Vec<String> {
 
 /// Returns the one message that heartprobe would send in its place, but for epoch, time and what the example does not know.
 fn expected(beat: &Message, host: &str, service: &str) -> Message {
-    let (host, service) = (identity(host), identity(service));
+    let host = identity(host);
+    let service = identity(service);
     let boot_id = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap();
     Message {
         boot: identity(boot_id.trim()) as u32,

@@ -48,7 +48,8 @@ fn ends_before_death(job: &Process, monitor: &Daemon<'_>, service: &str, fault: 
 #[test]
 fn job_ends_before_a_failure_is_reported() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let work = Work::start(&net, files.path());
     let monitor = monitor_with(&net, "agent, work", "1m");
     let agent = Agent::start(&net, &format!("report: at-once\n{}", work.check()));
@@ -79,7 +80,8 @@ struct Standby<'net> {
 
 impl<'net> Standby<'net> {
     fn start(cluster: &'net Cluster, session: Duration) -> Self {
-        let (addresses, files) = (cluster.addresses(), folder());
+        let addresses = cluster.addresses();
+        let files = folder();
         let rest = format!(
             "  mode: standby\ngroups: [{{name: db, pings: off, session_timeout: {session:?}, \
              services: [agent], targets: [{HOST}]}}]\n"

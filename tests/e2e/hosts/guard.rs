@@ -141,7 +141,8 @@ fn job_survives_a_restart_of_the_agent_but_not_of_its_service() {
 #[test]
 fn job_follows_a_service_that_sends_its_own_heartbeats() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let daemon = monitor_with(&net, "agent, app", "2s");
     let agent = Agent::start(&net, "");
     let app = Service::of(HOST, "app").start(&net.fleet);

@@ -17,7 +17,8 @@ use crate::{
 #[test]
 fn requests_and_configuration_for_0_2_0_work_and_refusals_are_shown() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     write_secrets(files.path());
     let config = "jobs: [{name: backup, every: 1M, token_file: uuid}]";
     let daemon = Daemon::run_by_in(listening(), files, &net.monitor, config);
@@ -34,11 +35,13 @@ fn requests_and_configuration_for_0_2_0_work_and_refusals_are_shown() {
 #[test]
 fn daemon_of_a_job_outlives_beat_and_the_error_is_reported() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let daemon = Daemon::run(&net.monitor, "jobs: [{name: backup, every: 1d}]");
     let script = "echo disk full >&2; sleep 0.2; seq 2000
         (while kill -0 $PPID 2> /dev/null; do sleep 0.1; done; echo >&2; echo alive) & exit 3";
-    let (log, mut beat) = (files.path().join("log"), heartprobe());
+    let log = files.path().join("log");
+    let mut beat = heartprobe();
     beat.args("beat --to 127.0.0.1 --job backup --output -- sh -c".split(' '));
     beat.arg(script).stdout(fs::File::create(&log).unwrap());
     assert_eq!(net.monitor.enter(|| beat.status()).unwrap().code(), Some(3));

@@ -123,9 +123,11 @@ fn failed_job_has_an_incident_and_leaves_its_host_up() {
 #[test]
 fn output_of_a_selected_job_reaches_only_the_rule_that_asks() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     write_secrets(files.path());
-    let (folder, _host) = (files.path().to_owned(), Host::start(&net.fleet, HOST));
+    let folder = files.path().to_owned();
+    let _host = Host::start(&net.fleet, HOST);
     let rule = |name: &str, output: &str| {
         let file = folder.join(name);
         let start = format!(r#"[sh, -c, 'echo "<$HEARTPROBE_OUTPUT>" >> {}']"#, file.display());
@@ -230,7 +232,8 @@ fn stopped_job_and_service_are_found_although_the_monitor_keeps_restarting() {
 #[test]
 fn url_of_healthchecks_reports_a_job_and_opens_nothing_else() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     write_secrets(files.path());
     let config = "jobs: [{name: backup, every: 1d, token_file: uuid}, {name: other, every: 1d}]\nurl_secret_file: url-secret";
     let folder = files.path().to_owned();
@@ -262,7 +265,8 @@ fn url_of_healthchecks_reports_a_job_and_opens_nothing_else() {
 #[test]
 fn confirmed_reports_survive_a_kill() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     write_secrets(files.path());
     let config = "jobs: [{name: backup, every: 30d, token_file: uuid}, {name: other, every: 30d}]";
     let storage = files.path().to_owned();
@@ -295,7 +299,8 @@ fn confirmed_reports_survive_a_kill() {
 #[test]
 fn url_of_a_job_is_printed_while_a_discovery_source_is_down() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     write_secrets(files.path());
     let config = "jobs: [{name: backup, every: 1h, token_file: uuid}]\ngroups: [{name: web, http_sd_configs: [{url: 'http://127.0.0.1:8099/'}]}]";
     fs::write(files.path().join("heartprobe.yml"), config).unwrap();

@@ -18,7 +18,8 @@ const SENDERS: &str = "heartprobe_previous_key_senders";
 #[test]
 fn senders_with_the_previous_key_are_counted_and_named() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let path = files.path().to_owned();
     for (name, digit) in [("old", "1"), ("new", "2")] {
         fs::write(path.join(name), digit.repeat(32)).unwrap();
@@ -72,7 +73,8 @@ fn page_and_cause_name_the_invalid_signatures_of_a_wrong_key() {
     const SILENT: &str = "198.18.64.1";
     require_root!();
     for settings in ["probe: heartprobe", "probe: icmp", "pings: off"] {
-        let (net, files) = (Net::new(), folder());
+        let net = Net::new();
+        let files = folder();
         fs::write(files.path().join("key"), "1".repeat(32)).unwrap();
         let config = |targets: &str| {
             format!(
@@ -82,7 +84,8 @@ actions: [{{name: pager, trigger: incidents, webhook: {{url: 'http://127.0.0.1:9
 groups: [{{name: web, services: [agent, app], {settings}, targets: [{targets}]}}]\n"
             )
         };
-        let (_agent, pager) = (Agent::start(&net, ""), Pager::start(&[&net.monitor]));
+        let _agent = Agent::start(&net, "");
+        let pager = Pager::start(&[&net.monitor]);
         let daemon = Daemon::run_in(files, &net.monitor, &config(HOST));
         pager.until(&["start critical", "not signed with"]);
 
@@ -99,7 +102,8 @@ groups: [{{name: web, services: [agent, app], {settings}, targets: [{targets}]}}
 #[test]
 fn wrong_key_is_not_blamed_on_another_host_at_the_same_address() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     fs::write(files.path().join("key"), "1".repeat(32)).unwrap();
     let alone = format!(
         "keys: {{current: key}}

@@ -253,7 +253,8 @@ fn cluster_has_one_incident_and_survives_its_leader() {
 #[test]
 fn cut_is_named_over_ipv6() {
     require_root!("nft");
-    let (net, folder) = (Net::new(), folder());
+    let net = Net::new();
+    let folder = folder();
     write_key(folder.path());
     let hosts = (1..=4)
         .flat_map(|rack| (1..=4).map(move |nth| (rack, format!("2001:db8:1:{rack}::{nth}"))));

@@ -37,7 +37,8 @@ fn command_of(unit: &str, etc: &str, flags: &str) -> Command {
 #[test]
 fn units_work_without_credentials_and_new_system_calls() {
     require_root!("strace");
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let write = |name, text| fs::write(files.path().join(name), text).unwrap();
     let keys = "keys: {current: key}";
     write("key", "1".repeat(32));

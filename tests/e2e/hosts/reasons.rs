@@ -80,8 +80,10 @@ fn until_all(monitors: &[Daemon<'_>], host: &str, is_right: impl Fn(&Value) -> b
 #[test]
 fn every_monitor_says_why_a_check_fails() {
     require_root!();
-    let (cluster, files) = (Cluster::new(2), folder());
-    let (fleet, files) = (&cluster.net.fleet, files.path());
+    let cluster = Cluster::new(2);
+    let files = folder();
+    let fleet = &cluster.net.fleet;
+    let files = files.path();
     let pager = Pager::start(&[cluster.namespace(0), cluster.namespace(1)]);
     let _reflector = heartprobe_tests::daemon::reflect(fleet);
     let _full = http::serve(fleet, ([127, 0, 0, 1], 8001).into(), |mut stream| {
@@ -182,7 +184,8 @@ fn wide_line() -> String {
 /// Starts a monitor that runs a command for a zombie and for its page, and an agent whose check
 /// then fails with [`wide_line`]. Returns once both commands have written what they were told.
 fn fail_with_output<'net>(net: &'net Net, files: &Path) -> (Daemon<'net>, Process, [String; 2]) {
-    let (at, line) = (files.display(), wide_line());
+    let at = files.display();
+    let line = wide_line();
     let config = format!(
         "groups: [{{name: db, pings: off, services: [disk], targets: [db-1]}}]
 actions:
@@ -217,7 +220,8 @@ actions:
 #[test]
 fn first_page_has_the_output_of_the_check() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let (_daemon, _agent, told) = fail_with_output(&net, files.path());
     for text in told {
         assert!(text.contains(&wide_line()), "{text}");
@@ -227,7 +231,8 @@ fn first_page_has_the_output_of_the_check() {
 #[test]
 fn output_without_spaces_fits_into_the_web_ui() {
     require_root!("chromium", "chromedriver");
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let (daemon, _agent, _) = fail_with_output(&net, files.path());
     let incidents = daemon.json("incidents");
     let incident = format!("incidents/{}", incidents["incidents"][0]["id"].as_str().unwrap());

@@ -65,7 +65,8 @@ fn failed_service_is_restarted_within_its_limit() {
 #[test]
 fn slow_restart_is_neither_killed_nor_repeated() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let at = files.path().display();
     // The restart lasts until the test lets it end. Both services check the same program.
     let restart = format!(
@@ -94,7 +95,8 @@ fn slow_restart_is_neither_killed_nor_repeated() {
 #[test]
 fn single_failed_check_ends_no_session_and_repeats_hasten_no_restart() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let at = files.path().display();
     // `work` fails only its second check, and `broken` fails all.
     let config = format!(
@@ -122,7 +124,8 @@ fn single_failed_check_ends_no_session_and_repeats_hasten_no_restart() {
 #[test]
 fn service_that_returns_after_its_agent_is_not_reported_dead() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let work = Work::start(&net, files.path());
     let daemon = monitor(&net, "agent, work");
     let config = format!("report: at-once\n{}", work.check());
@@ -197,7 +200,8 @@ fn pings_that_an_announced_restart_misses_are_no_loss() {
 #[test]
 fn host_that_replies_without_its_agent_shows_its_loss_during_a_restart() {
     require_root!();
-    let (net, address) = (Net::new(), "198.19.0.1");
+    let net = Net::new();
+    let address = "198.19.0.1";
     let config = fleet(&[address])
         + "    services: [agent]\n    session_timeout: 1s\n    dead_after: 200\n    retries: off\n";
     let agent = Service::of(address, "agent").start(&net.fleet);
@@ -252,7 +256,8 @@ fn script_announces_the_restart_of_a_checked_service() {
 fn another_host_can_announce_a_restart_unless_heartbeats_are_restricted() {
     require_root!();
     for (beats_from, state) in [("any", State::Critical), ("target", State::Dead)] {
-        let (net, address) = (Net::new(), "198.19.0.1");
+        let net = Net::new();
+        let address = "198.19.0.1";
         let config = format!(
             "{}    services: [agent]\n    session_timeout: 1s\n    beats_from: {beats_from}\n",
             fleet(&[address])

@@ -420,7 +420,8 @@ fn reload_keeps_remaining_services_and_their_counters() {
     let _host = Host::start(&net.fleet, HOST);
     let daemon = Daemon::run(&net.monitor, &watched(&[HOST]).replace("[web]", "[web, cron]"));
     let start = |name| Service::of(HOST, name).start(&net.fleet);
-    let (web, cron) = (start("web"), start("cron"));
+    let web = start("web");
+    let cron = start("cron");
     for name in ["web", "cron"] {
         until_up(&daemon, HOST, name);
     }
@@ -520,7 +521,8 @@ fn stalled_monitor_reports_no_service_dead() {
 fn previous_key_is_accepted() {
     require_root!();
     let net = Net::new();
-    let (new, old) = ("000102030405060708090a0b0c0d0e0f", "f0e0d0c0b0a090807060504030201000");
+    let new = "000102030405060708090a0b0c0d0e0f";
+    let old = "f0e0d0c0b0a090807060504030201000";
     let hosts = [HOST, "198.19.0.2"];
     let folder = folder();
     let mut services = Vec::new();

@@ -59,7 +59,8 @@ fn rule_for_a_service_that_no_host_has() {
 #[test]
 fn service_that_two_discovered_groups_declare() {
     require_root!();
-    let (net, folder) = (Net::new(), folder());
+    let net = Net::new();
+    let folder = folder();
     let list = folder.path().join("hosts.json");
     fs::write(&list, r#"[{"targets": ["198.19.0.1", "198.19.0.2"]}]"#).unwrap();
     let source = format!("file_sd_configs: [{{files: [{}]}}]", list.display());

@@ -213,7 +213,8 @@ fn try_all(wanted: impl Fn(&str, &str) -> bool) {
         }
     }
     assert!(trials.len() >= TELLING.len(), "{trials:?}");
-    let (trials, wrong) = (Mutex::new(trials), Mutex::new(Vec::new()));
+    let trials = Mutex::new(trials);
+    let wrong = Mutex::new(Vec::new());
     let next = || trials.lock().unwrap_or_else(PoisonError::into_inner).pop();
     thread::scope(|scope| {
         for _ in 0..AT_ONCE {
@@ -242,7 +243,8 @@ fn calls(net: &Net, command: &str) -> BTreeMap<String, usize> {
     process.signal(Signal::TERM);
     process.exit(END);
 
-    let (mut calls, mut loading) = (BTreeMap::new(), true);
+    let mut calls = BTreeMap::new();
+    let mut loading = true;
     for line in fs::read_to_string(trace).unwrap().lines() {
         let call = line
             .split_once('(')

@@ -86,7 +86,8 @@ fn reflector_keeps_no_rights() {
 #[test]
 fn history_continues_in_the_files_of_another_user() {
     require_root!("setpriv");
-    let (net, storage) = (Net::new(), folder());
+    let net = Net::new();
+    let storage = folder();
     fs::set_permissions(storage.path(), fs::Permissions::from_mode(0o777)).unwrap();
     let first_user = heartprobe_with_capabilities();
     let daemon = Daemon::run_by_in(first_user, storage, &net.monitor, &fleet(&[HOST]));

@@ -132,7 +132,8 @@ type Targets = BTreeMap<String, Vec<String>>;
 /// Starts heartprobe and Prometheus with a group and a job for each case, and compares their targets. A case is named, and has the
 /// keys that both read.
 fn compare(net: &Net, etc: &Dns, cases: &[(&str, String)]) {
-    let (mut jobs, mut groups) = ("scrape_configs:\n".to_owned(), "groups:\n".to_owned());
+    let mut jobs = "scrape_configs:\n".to_owned();
+    let mut groups = "groups:\n".to_owned();
     for (number, (_, keys)) in cases.iter().enumerate() {
         writeln!(jobs, "- {{job_name: case{number}, {keys}}}").unwrap();
         writeln!(groups, "- {{name: case{number}, {keys}}}").unwrap();
@@ -161,7 +162,8 @@ fn compare(net: &Net, etc: &Dns, cases: &[(&str, String)]) {
         (!targets.is_empty() && targets == of_heartprobe()).then_some(())
     });
     if same.is_none() {
-        let (ours, theirs) = (of_heartprobe(), of_prometheus());
+        let ours = of_heartprobe();
+        let theirs = of_prometheus();
         assert!(!theirs.is_empty(), "{}", prometheus.log());
         let results = cases.iter().enumerate().map(|(number, (name, _))| {
             let case = format!("case{number}");

@@ -46,7 +46,8 @@ struct Site<'net> {
 impl<'net> Site<'net> {
     /// Returns once a host, a service and the job have failed and paged, and the rule has acted.
     fn start(net: &'net Net) -> (Self, Daemon<'net>) {
-        let (records, storage) = (folder(), folder());
+        let records = folder();
+        let storage = folder();
         let record = |file, words| {
             let file = records.path().join(file);
             let command =
@@ -187,7 +188,8 @@ fn slow_start_keeps_pages_jobs_and_the_history_of_actions() {
     require_root!();
     let net = Net::new();
     let (site, daemon) = Site::start(&net);
-    let (ids, pages) = (open_ids(&daemon), site.lines("pages"));
+    let ids = open_ids(&daemon);
+    let pages = site.lines("pages");
 
     let mut slow = SlowFiles::default();
     let daemon = daemon.restart_unready(Signal::TERM, || {
@@ -312,7 +314,8 @@ fn open_incidents_continue_while_their_archive_is_unread() {
     require_root!();
     let net = Net::new();
     let (site, daemon) = Site::start(&net);
-    let (ids, mut slow) = (open_ids(&daemon), SlowFiles::default());
+    let ids = open_ids(&daemon);
+    let mut slow = SlowFiles::default();
     let daemon = daemon.restart_unready(Signal::TERM, || {
         let archive = site.storage.join("incidents/ended.1.jsonl");
         fs::write(&archive, "").unwrap();
@@ -329,7 +332,9 @@ fn open_incidents_continue_while_their_archive_is_unread() {
 #[test]
 fn invalid_list_with_an_unread_copy_hides_no_other_list() {
     require_root!();
-    let (net, storage, lists) = (Net::new(), folder(), folder());
+    let net = Net::new();
+    let storage = folder();
+    let lists = folder();
     let _host = Host::start(&net.fleet, ZOMBIE);
     let [first, second] = ["a.json", "b.json"].map(|name| lists.path().join(name));
     for (file, host) in [(&first, DEAD), (&second, LATER)] {

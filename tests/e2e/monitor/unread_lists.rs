@@ -55,7 +55,8 @@ fn slow_list_is_awaited_while_other_targets_are_probed() {
     let _hosts = [OTHER, LIVING].map(|host| Host::start(&net.fleet, host));
     let server = ListServer::start(&net.monitor);
     let folder = folder();
-    let (config, file) = (config(folder.path()), folder.path().join("up.conf"));
+    let config = config(folder.path());
+    let file = folder.path().join("up.conf");
     fs::write(&file, "as before").unwrap();
     let daemon = Daemon::run_unready(folder, &net.monitor, &config);
     daemon.until_state(OTHER, State::Up);
@@ -99,7 +100,8 @@ fn verdicts_counters_and_actions_outlive_restarts_without_their_list() {
         let target: serde_json::Value = serde_json::from_str(&target).unwrap();
         target["since"].as_str().unwrap()[..19].to_owned()
     };
-    let (file, died) = (read("up.conf"), since(&daemon));
+    let file = read("up.conf");
+    let died = since(&daemon);
     let pongs = daemon.holds(LIVING, State::Up, 20).pongs(LIVING);
 
     // The second restart shows that a run without the list saves what it has inherited.

@@ -129,7 +129,8 @@ fn host_that_needs_the_firewall_and_has_a_dead_path_stays_up() {
             paths - 1
         );
         net.fleet.run("nft", &[&dead_path]);
-        let (engine, fleet) = (raw_engine(), fleet(&HOSTS[..1]));
+        let engine = raw_engine();
+        let fleet = fleet(&HOSTS[..1]);
         let config = format!("engine: {engine}\nsource_ports: {paths}\n{fleet}");
         let daemon = Daemon::run(&net.monitor, &config);
         daemon.until_state(HOSTS[0], State::Up);

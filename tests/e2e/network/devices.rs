@@ -82,7 +82,8 @@ impl Uplink {
     }
 
     fn group(&self) -> String {
-        let (name, targets) = (self.name(), self.addresses().join(", "));
+        let name = self.name();
+        let targets = self.addresses().join(", ");
         let bound = match self.device {
             Device::Vrf => format!(", source_interface: {}", self.interface()),
             _ => String::new(),
@@ -93,7 +94,8 @@ impl Uplink {
     /// Runs shell commands, in which `$dev` is the device, `$wire` the monitor's end of the wire,
     /// and `$n` the number of the uplink.
     fn run(&self, side: &Namespace, commands: &str) {
-        let (number, keys) = (self.device as u8, self.keys.path().display());
+        let number = self.device as u8;
+        let keys = self.keys.path().display();
         // BusyBox's shell has an `ip` of its own, which lacks these devices.
         let script = format!(
             "set -e; umask 077; cd {keys}; ip=$(which ip); dev={}; wire=wire{number}; n={number}\n{commands}",
@@ -233,7 +235,8 @@ fn restart_and_cut(device: Device) {
     let daemon = Daemon::run(&monitor, &format!("{DEFAULTS}\ngroups:\n{groups}"));
     assert_verdicts(&daemon, &uplinks, None, "");
 
-    let (own, next) = (device as usize - 1, device as usize % DEVICES.len());
+    let own = device as usize - 1;
+    let next = device as usize % DEVICES.len();
     for _ in 0..3 {
         uplinks[own].delete();
         thread::sleep(ABSENCE);

@@ -242,7 +242,8 @@ fn targets_of_another_routing_table_use_sockets() {
 fn no_ping_bypasses_an_ipsec_policy() {
     require_root!();
     let net = Net::new();
-    let (protected, plain) = (HOSTS, "198.19.0.2");
+    let protected = HOSTS;
+    let plain = "198.19.0.2";
     let targets = [protected[0], protected[1], plain];
     let _hosts = targets.map(|host| Host::start(&net.fleet, host));
     // Without a key exchange, the kernel sends nothing for these policies.

@@ -318,7 +318,8 @@ fn late_report_of_a_lost_carrier_makes_nothing_dead() {
     net.monitor.ip(&format!("addr add 198.18.0.1/24 dev {WIRE}"));
     net.fleet.ip(&format!("addr add 198.18.0.2/24 dev {WIRE}"));
     net.route();
-    let (pinged, pushed) = ("198.19.0.1", "web-1");
+    let pinged = "198.19.0.1";
+    let pushed = "web-1";
     let _host = Host::start(&net.fleet, pinged);
     let config = format!(
         "groups:

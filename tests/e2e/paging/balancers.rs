@@ -100,7 +100,8 @@ impl Machine {
 
     fn die(&mut self) {
         self.host.now(silent());
-        (self.server, self.beats) = (None, None);
+        self.server = None;
+        self.beats = None;
     }
 
     fn recover(&mut self, net: &Net, address: &str) {
@@ -213,7 +214,8 @@ fn haproxy_agent_check_selects_healthy_servers() {
 #[test]
 fn mistyped_agent_send_is_logged() {
     require_root!("haproxy");
-    let (net, folder) = (Net::new(), folder());
+    let net = Net::new();
+    let folder = folder();
     let daemon = Daemon::run(&net.monitor, &config("agent_check: {listen: '127.0.0.1:9863'}"));
     daemon.until_logged("listening on 127.0.0.1:9863");
     let check = "agent-check agent-addr 127.0.0.1 agent-port 9863 agent-inter 200ms";
@@ -348,7 +350,8 @@ fn removed_rule_leaves_no_host_out_of_its_file() {
 #[test]
 fn zombie_stays_out_of_the_file_through_a_kill_and_a_rename() {
     require_root!();
-    let (net, folder) = (Net::new(), folder());
+    let net = Net::new();
+    let folder = folder();
     let file = folder.path().join("up.conf");
     let mut machines = HOSTS.map(|host| Machine::start(&net, host));
     let action =
@@ -356,7 +359,8 @@ fn zombie_stays_out_of_the_file_through_a_kill_and_a_rename() {
     let config = config(&format!("services: [web], {action}")).replace("500ms", "4s");
     let daemon = Daemon::run_in(folder, &net.monitor, &config);
     let has = |text: &str| fs::read_to_string(&file).is_ok_and(|file| file.contains(text));
-    let (serves, within) = (format!("{}:80;", HOSTS[0]), Duration::from_secs(30));
+    let serves = format!("{}:80;", HOSTS[0]);
+    let within = Duration::from_secs(30);
     assert!(eventually(within, || has(&serves)), "{}", daemon.log());
     machines[0].beats = None;
     assert!(eventually(within, || !has(&serves)), "{}", daemon.log());
@@ -501,7 +505,8 @@ fn dns_answers_with_healthy_hosts_and_never_with_none() {
 #[test]
 fn dns_never_lists_a_drained_host_after_a_restart_or_a_changed_rule() {
     require_root!();
-    let (net, folder) = (Net::new(), folder());
+    let net = Net::new();
+    let folder = folder();
     let storage = folder.path().to_owned();
     let mut machines = HOSTS.map(|host| Machine::start(&net, host));
     let config = |ttl| {

@@ -43,7 +43,8 @@ fn kill(net: &Net, address: &str) {
 #[test]
 fn script_gets_both_wordings_and_the_kind() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let _reflector = reflect(&net.fleet);
     let [script, told, input] = ["script", "told", "input"].map(|name| files.path().join(name));
     let text = format!(

@@ -49,7 +49,8 @@ fn until_affected(monitors: &[Daemon<'_>], count: u64) -> String {
 fn intermediate_certificate_is_one_incident_until_the_last_shard_has_replaced_it() {
     const LAST: &str = "198.19.0.1";
     require_root!("nginx", "openssl");
-    let (cluster, mut nginx) = (Cluster::new(3), Nginx::new());
+    let cluster = Cluster::new(3);
+    let mut nginx = Nginx::new();
     nginx.add_authority("issuing", 10);
     for place in [LAST, "any"] {
         nginx.install(place, "issuing", 90);
@@ -91,7 +92,8 @@ fn redirect_does_not_hide_the_certificate_of_the_site() {
         location /closed { return 302 https://shop.test:81/; }
         location /silent { return 302 https://198.18.64.1/; } }";
     require_root!("nginx", "openssl");
-    let (net, mut nginx) = (Net::new(), Nginx::new());
+    let net = Net::new();
+    let mut nginx = Nginx::new();
     nginx.install("site", "root", 10);
     nginx.install("any", "root", 1);
     nginx.start(&net, &[], SERVERS);

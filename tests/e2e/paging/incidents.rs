@@ -79,7 +79,8 @@ pub fn until_recorded(file: &Path, expected: &[&str]) {
 fn incident_keeps_its_identity_over_a_reload_a_restart_and_a_kill() {
     require_root!();
     let net = Net::new();
-    let (fleet, files) = (Racks::start(&net, 6, 8), folder());
+    let fleet = Racks::start(&net, 6, 8);
+    let files = folder();
     let messages = files.path().join("messages");
     let config = format!("{FAST}{}{}", recording(&messages), fleet.configure(files.path()));
     let mut daemon = Daemon::run_in(files, &net.monitor, &config);
@@ -139,7 +140,8 @@ fn incident_keeps_its_identity_over_a_reload_a_restart_and_a_kill() {
 fn cluster_has_one_incident_also_when_its_leader_dies() {
     require_root!();
     let cluster = Cluster::new(3);
-    let (fleet, record) = (Racks::start(&cluster.net, 6, 8), folder());
+    let fleet = Racks::start(&cluster.net, 6, 8);
+    let record = folder();
     let messages = record.path().join("messages");
     let start = |number| {
         let files = folder_with_key('1');
@@ -242,7 +244,8 @@ fn each_symptom_has_its_kind_and_severity() {
 fn page_leads_from_a_headline_to_the_incident_and_shows_labels_as_text() {
     require_root!("chromium", "chromedriver");
     let net = Net::new();
-    let (fleet, files) = (Racks::start(&net, 6, 8), folder());
+    let fleet = Racks::start(&net, 6, 8);
+    let files = folder();
     let config = format!("{FAST}{}", fleet.configure(files.path())).replace("r01", "<b>r01");
     for role in ["web", "db", "cache", "batch"] {
         let list = files.path().join(format!("{role}.json"));
@@ -332,7 +335,9 @@ fn sites_that_are_cut_apart_are_one_incident_on_all_monitors() {
 fn replay_shows_what_would_have_paged_for_the_history_and_for_a_file() {
     require_root!();
     let net = Net::new();
-    let (fleet, files, other) = (Racks::start(&net, 6, 8), folder(), folder());
+    let fleet = Racks::start(&net, 6, 8);
+    let files = folder();
+    let other = folder();
     let config = format!("{FAST}{}", fleet.configure(files.path()));
     let daemon = Daemon::run_in(files, &net.monitor, &config);
     until_all_up(&daemon, &fleet);
@@ -351,7 +356,8 @@ fn replay_shows_what_would_have_paged_for_the_history_and_for_a_file() {
         fs::write(&file, defaults + &fleet.configure(other.path())).unwrap();
         printed(&net.monitor, &format!("replay --config.file {} {arguments}", file.display()))
     };
-    let (eager, patient) = (replay("0s", "--since 1h"), replay("10m", "--since 1h"));
+    let eager = replay("0s", "--since 1h");
+    let patient = replay("10m", "--since 1h");
     assert!(eager.contains("  page    198.19.16.1: down since "), "{eager}");
     assert!(eager.contains("\n2 pages and 0 tickets for 10 outages of 10 hosts"), "{eager}");
     assert!(patient.contains("  page    rack=r01: 9 of 9 hosts down since "), "{patient}");

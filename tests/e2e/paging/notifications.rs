@@ -320,7 +320,8 @@ fn fleet_that_is_never_healthy_hides_no_outage() {
     const CONFIG: &str = "metrics: {detail: groups}\ndefaults: {interval: 500ms, timeout: 450ms, late_after: 450ms, witnesses: off, incident_after: 0s}\n";
     require_root!("prometheus", "prometheus-alertmanager", "nft");
     let net = Net::new();
-    let (fleet, files) = (Racks::start(&net, 15, 48), folder());
+    let fleet = Racks::start(&net, 15, 48);
+    let files = folder();
     let kill =
         |hosts: Vec<String>| fleet.lose(&format!("ip daddr {{ {} }}", hosts.join(", ")), 100);
     let config = CONFIG.to_owned() + &fleet.configure(files.path());
@@ -374,7 +375,8 @@ fn fleet_that_is_never_healthy_hides_no_outage() {
 fn certificate_makes_one_ticket_and_then_one_page() {
     const EXPIRES: &str = "certificate shop.test, issued by root, expires 2";
     require_root!("prometheus", "prometheus-alertmanager", "nginx", "openssl");
-    let (net, mut nginx) = (Net::new(), Nginx::new());
+    let net = Net::new();
+    let mut nginx = Nginx::new();
     nginx.install("any", "root", 90);
     nginx.start(&net, &[], "");
     let config = nginx.tls_group("198.19.0.0/28");

@@ -201,7 +201,8 @@ fn host_in_a_window_serves_again_when_the_other_fails() {
 #[test]
 fn failover_runs_only_when_the_primary_dies() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let promoted = files.path().join("promoted");
     let note = format!("sh, -c, 'echo $HEARTPROBE_TARGET >>{}'", promoted.display());
     // Without the wait, a wrong start shows at once.
@@ -210,7 +211,8 @@ fn failover_runs_only_when_the_primary_dies() {
         + "jobs: [{name: backup, host: db-1.example.org, every: 1d}]
 groups: [{name: db, interval: 1s, targets: [{name: db-1.example.org, address: 198.19.0.1}, 198.19.0.2]}]";
     let [primary, standby] = ["198.19.0.1", "198.19.0.2"].map(|at| Host::start(&net.fleet, at));
-    let (daemon, within) = (Daemon::run_in(files, &net.monitor, &config), Duration::from_mins(1));
+    let daemon = Daemon::run_in(files, &net.monitor, &config);
+    let within = Duration::from_mins(1);
     daemon.until_targets(2, "up", within);
 
     let backup = "beat --to 198.18.0.1 --host db-1.example.org --job backup -- false";

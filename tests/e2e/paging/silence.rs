@@ -51,7 +51,8 @@ impl Pager {
         let gate = Arc::<Mutex<()>>::default();
         let lines = Arc::<Mutex<Vec<_>>>::default();
         let serve = |namespace: &&Namespace| {
-            let (lines, gate) = (lines.clone(), gate.clone());
+            let lines = lines.clone();
+            let gate = gate.clone();
             http::serve(namespace, ([127, 0, 0, 1], port).into(), move |stream| {
                 drop(gate.lock());
                 let line = receive(&stream);
@@ -94,7 +95,8 @@ fn receive(mut stream: &TcpStream) -> Option<String> {
     let Ok(message) = serde_json::from_slice::<Value>(&body) else {
         return head.into_iter().next();
     };
-    let (action, incident) = (message["data"]["action"].as_str()?, &message["data"]["incident"]);
+    let action = message["data"]["action"].as_str()?;
+    let incident = &message["data"]["incident"];
     let [severity, scope, summary] =
         ["severity", "scope", "summary"].map(|key| incident[key].as_str());
     Some(format!("{action} {} {}: {}", severity?, scope?, summary?))
@@ -154,14 +156,16 @@ fn unreachable(daemon: &Daemon<'_>) -> Vec<String> {
 fn blind_spots_are_incidents_and_stop_no_other_page() {
     require_root!("unshare");
     let net = Net::new();
-    let (racks, dns) = (Racks::start(&net, 6, 8), Dns::start(&net.monitor));
+    let racks = Racks::start(&net, 6, 8);
+    let dns = Dns::start(&net.monitor);
     let container = net.monitor.attach("side");
     net.monitor.ip("addr add 198.18.200.1/24 dev side");
     container.ip(&format!("addr add 198.18.200.2/24 dev {WIRE}"));
     let _reflector = reflect(&container);
     dns.write("hosts", "198.19.200.1 gone.example.org\n");
     racks.kill(&host(1, 3));
-    let (files, pager) = (folder(), Pager::start(&[&net.monitor]));
+    let files = folder();
+    let pager = Pager::start(&[&net.monitor]);
     let config = format!(
         "{PAGER}defaults: {{interval: 1s, timeout: 900ms, late_after: 900ms, witnesses: off}}\n{}\
          - {{name: misc, targets: [198.18.200.2, gone.example.org, typo.example.org]}}\n\
@@ -273,7 +277,8 @@ fn every_frozen_thread_is_noticed() {
     };
     let with_monitor = |check: &dyn Fn(&Daemon<'_>, &Pager, &Host)| {
         let net = Net::new();
-        let (host, pager) = (Host::start(&net.fleet, HOST), Pager::start(&[&net.monitor]));
+        let host = Host::start(&net.fleet, HOST);
+        let pager = Pager::start(&[&net.monitor]);
         let daemon = Daemon::run(&net.monitor, &config("first"));
         daemon.until_state(HOST, State::Up);
         daemon.holds(HOST, State::Up, 8);

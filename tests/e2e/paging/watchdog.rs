@@ -23,8 +23,10 @@ use crate::paging::silence::Pager;
 #[test]
 fn unknown_check_is_a_ticket_that_runs_no_narrowed_command() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
-    let (_reflector, pager) = (reflect(&net.fleet), Pager::start(&[&net.monitor]));
+    let net = Net::new();
+    let files = folder();
+    let _reflector = reflect(&net.fleet);
+    let pager = Pager::start(&[&net.monitor]);
     let _checks = http::serve(&net.monitor, ([127, 0, 0, 1], 9081).into(), |mut stream| {
         let head = BufReader::new(&stream).lines().map_while(Result::ok);
         head.take_while(|line| !line.is_empty()).for_each(drop);
@@ -54,7 +56,8 @@ fn short_pause_does_not_starve_the_watchdog_of_systemd() {
     /// `WatchdogSec` of the shipped unit.
     const LIMIT: Duration = Duration::from_secs(30);
     require_root!();
-    let (net, mut command) = (Net::new(), heartprobe());
+    let net = Net::new();
+    let mut command = heartprobe();
     let notices = Notices::of(&mut command);
     command.env("WATCHDOG_USEC", LIMIT.as_micros().to_string());
     let daemon = Daemon::run_by_in(command, folder(), &net.monitor, &fleet(&[HOST]));

@@ -57,7 +57,9 @@ impl Receiver {
         let accepted: Arc<Mutex<Vec<_>>> = Arc::default();
         let forged = Arc::new(AtomicBool::new(false));
         let status = Arc::new(AtomicU16::new(200));
-        let (all, wrong, answer) = (accepted.clone(), forged.clone(), status.clone());
+        let all = accepted.clone();
+        let wrong = forged.clone();
+        let answer = status.clone();
         let mut hanging = Vec::new();
         let hear = move |stream| {
             let status = answer.load(Relaxed);
@@ -99,7 +101,8 @@ fn receive(stream: TcpStream, status: u16) -> Option<(String, bool, Value)> {
     stream.set_nonblocking(false).ok()?;
     stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
     let mut stream = BufReader::new(stream);
-    let (mut line, mut headers) = (String::new(), Vec::new());
+    let mut line = String::new();
+    let mut headers = Vec::new();
     while stream.read_line(&mut line).ok()? > 2 {
         if let Some((name, value)) = line.split_once(':') {
             headers.push((name.to_ascii_lowercase(), value.trim().to_owned()));
@@ -109,7 +112,8 @@ fn receive(stream: TcpStream, status: u16) -> Option<(String, bool, Value)> {
     let header = |name: &str| Some(&headers.iter().find(|(known, _)| known == name)?.1);
     let mut body = vec![0; header("content-length")?.parse().ok()?];
     stream.read_exact(&mut body).ok()?;
-    let (id, time) = (header("webhook-id")?.clone(), header("webhook-timestamp")?);
+    let id = header("webhook-id")?.clone();
+    let time = header("webhook-timestamp")?;
     let mut signed = format!("{id}.{time}.").into_bytes();
     signed.extend(&body);
     let key = hmac::Key::new(hmac::HMAC_SHA256, &STANDARD.decode(SECRET).ok()?);

@@ -249,7 +249,8 @@ fn reload_reads_the_authorities_of_the_system() {
     site.certify("own", &format!("{P256} {NAME}"));
     let _server = site.serve("own", "");
     site.concatenate("system.pem", &["other"]);
-    let (mut program, system) = (heartprobe(), site.files.path().join("system.pem"));
+    let mut program = heartprobe();
+    let system = site.files.path().join("system.pem");
     program.env("SSL_CERT_FILE", &system).env_remove("SSL_CERT_DIR");
     let config = fleet(&[URL]).replace("80ms", "200ms") + "    probe: http\n    flapping: off\n";
     let daemon = Daemon::run_by(program, &site.net.monitor, &config);

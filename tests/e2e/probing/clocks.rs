@@ -19,7 +19,8 @@ fn told(ahead: i64) -> Behaviour {
     signed_lie(move |pong| {
         let now = SystemTime::UNIX_EPOCH.elapsed().expect("it is past 1970");
         let now = (now.as_nanos() as u64).saturating_add_signed(ahead);
-        (pong.received, pong.sent) = (now, now);
+        pong.received = now;
+        pong.sent = now;
     })
 }
 

@@ -78,7 +78,8 @@ fn answering_host_gets_no_more_pings() {
     let up = daemon.until_state(HOST, State::Up);
 
     until_pinged(&host, host.pings() + 1);
-    let (before, begin) = (host.pings(), Instant::now());
+    let before = host.pings();
+    let begin = Instant::now();
     until_pinged(&host, before + 2);
     assert!(begin.elapsed() + TIMEOUT > INTERVAL * 2);
 
@@ -111,7 +112,8 @@ fn slow_host_gets_no_more_pings() {
     daemon.until("it is overloaded", INTERVAL * 2 + SLACK, |scrape| {
         scrape.state(HOST) == Some(State::Overloaded)
     });
-    let (before, begin) = (host.pings(), Instant::now());
+    let before = host.pings();
+    let begin = Instant::now();
     until_pinged(&host, before + 2);
     assert!(begin.elapsed() > INTERVAL, "{:?}", begin.elapsed());
 }

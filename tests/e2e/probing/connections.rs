@@ -151,8 +151,8 @@ fn certificates_are_verified_and_their_expiry_is_a_metric() {
     expect(&daemon, expired, State::Zombie, "the certificate has expired");
     expect(&daemon, plain, State::Zombie, "the answer is not TLS");
     let expiries = || {
-        let (name, scrape) =
-            ("heartprobe_target_certificate_expiry_timestamp_seconds", daemon.scrape());
+        let name = "heartprobe_target_certificate_expiry_timestamp_seconds";
+        let scrape = daemon.scrape();
         [valid, expired, plain].map(|target| scrape.count(name, &[("target", target)]))
     };
     assert_eq!(expiries(), [Some(VALID_UNTIL), Some(1_609_459_200), None]);

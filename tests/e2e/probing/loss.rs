@@ -40,8 +40,10 @@ fn until_summary(daemon: &Daemon<'_>, part: &str) -> String {
 fn lossy_rack_is_one_incident_and_no_death() {
     require_root!("nft");
     let net = Net::new();
-    let (fleet, files) = (Racks::start(&net, 4, 40), folder());
-    let (messages, watched) = (files.path().join("messages"), host(1, 1));
+    let fleet = Racks::start(&net, 4, 40);
+    let files = folder();
+    let messages = files.path().join("messages");
+    let watched = host(1, 1);
     let record =
         format!("[sh, -c, 'echo $HEARTPROBE_ACTION $HEARTPROBE_TO >> {}']", messages.display());
     let config = format!(
@@ -150,7 +152,8 @@ fn site_that_is_slower_than_usual_is_one_incident() {
 fn black_hole_is_one_incident_with_the_largest_size_that_passes() {
     require_root!("nft");
     let net = Net::new();
-    let (fleet, files) = (Racks::start(&net, 3, 8), folder());
+    let fleet = Racks::start(&net, 3, 8);
+    let files = folder();
     let config = format!(
         "defaults: {{interval: 1s, timeout: 400ms, late_after: 400ms, mtu: 1500, mtu_every: 4}}\nincidents: {{resolve_after: 0s}}\n{}\
          - {{name: printer, probe: icmp, targets: [198.19.201.1, '2001:db8:1::2']}}\n\

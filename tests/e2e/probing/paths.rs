@@ -86,7 +86,8 @@ fn host_does_not_escape_to_a_port_that_it_has_just_used() {
     );
     let (host, daemon) = Host::watched(&net, HOST, &config);
     let refused = Arc::new(Mutex::new(Vec::new()));
-    let (firewall, mut seen) = (refused.clone(), Vec::new());
+    let firewall = refused.clone();
+    let mut seen = Vec::new();
     // One ping is lost. Once the host has left its port and returned, all sessions are stale.
     host.now(through(move |port| {
         let has_left = seen.iter().any(|&other| other != seen[0]);

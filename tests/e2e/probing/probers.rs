@@ -63,7 +63,8 @@ fn prober_is_added_before_the_first_falls_behind() {
     let net = Net::new();
     let _hosts = HOSTS.map(|host| Host::start(&net.fleet, host));
     let daemon = Daemon::run(&net.monitor, &config("", "200ms", "198.18.64.0/18"));
-    let (after, load) = (Duration::from_mins(1), Cell::new((200, Instant::now())));
+    let after = Duration::from_mins(1);
+    let load = Cell::new((200, Instant::now()));
     daemon.until("two probers share the fleet", after, |scrape| {
         let shares = daemon.lines_with("2 probers share the fleet now");
         let busy = scrape.metric("heartprobe_prober_busy_ratio", &[("prober", "0")]);

@@ -166,7 +166,9 @@ fn old_reflectors_delay_no_verdict() {
     let old = WITNESSES.map(|witness| Host::start(&net.fleet, witness));
     for host in &old {
         host.now(signed_lie(|pong| {
-            (pong.received, pong.sent, pong.boot) = (unix_time(), unix_time(), 7);
+            pong.received = unix_time();
+            pong.sent = unix_time();
+            pong.boot = 7;
         }));
     }
     let daemon = run(&net, &WITNESSES);

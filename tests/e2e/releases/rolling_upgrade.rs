@@ -82,7 +82,8 @@ fn incidents(monitor: &Daemon<'_>) -> BTreeMap<String, String> {
 
 impl<'net> Trial<'net> {
     fn start(cluster: &'net Cluster) -> Self {
-        let (fleet, old) = (Fleet::start(cluster), Version::Old);
+        let fleet = Fleet::start(cluster);
+        let old = Version::Old;
         let start = |number| cluster.start_by(old.program(), number, &fleet.config(number, old));
         let trial = Self {
             pager: fleet.start_pager(STEADY_PAGER),

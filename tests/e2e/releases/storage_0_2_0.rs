@@ -131,7 +131,8 @@ fn assert_continued(daemon: &Daemon<'_>) {
 
 /// Upgrades a monitor whose verdicts have this age.
 fn incidents_continue_after(age: Duration) {
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     copy_storage(files.path(), age);
     let messages = files.path().join("messages");
     let (_reflector, daemon) = resume(&net, files);
@@ -183,7 +184,8 @@ fn incidents_of_0_2_0_continue_although_its_verdicts_have_expired() {
 #[test]
 fn storage_of_0_2_0_is_opened_whole() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     copy_storage(files.path(), Duration::ZERO);
     let (_reflector, daemon) = resume(&net, files);
     let_pings_pass(&daemon, 2);
@@ -202,7 +204,8 @@ fn storage_of_0_2_0_is_opened_whole() {
 #[test]
 fn damage_to_the_storage_is_logged_and_named_in_answers() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     copy_storage(files.path(), Duration::ZERO);
     let [events, roster, incidents, latency] = [
         "events/1798521702257.events",

@@ -88,8 +88,10 @@ fn storage_of_0_3_0_is_opened_whole_and_its_incidents_continue() {
 }
 
 pub fn assert_continued(recording: &Recording) {
-    let (net, files) = (Net::new(), folder());
-    let (config, messages) = (copy_storage(recording, files.path()), files.path().join("messages"));
+    let net = Net::new();
+    let files = folder();
+    let config = copy_storage(recording, files.path());
+    let messages = files.path().join("messages");
     let _reflector = reflect(&net.fleet);
     let _shop = Server::start(&net.fleet, "198.19.4.1:443", Some(VALID));
     for hosts in [DEAD_RACK, "198.19.2.3", "198.19.3.5", "198.19.3.6"] {

@@ -220,7 +220,8 @@ fn imported_modules_give_the_results_of_blackbox_exporter() {
     let is_judged =
         |scrape: &Scrape| scrape.targets("up") + scrape.targets("zombie") + 1 == PAIRS.len() as u64;
     daemon.until("all but the POST have a verdict", WITHIN, is_judged);
-    let (targets, mut wrong) = (daemon.json("targets"), String::new());
+    let targets = daemon.json("targets");
+    let mut wrong = String::new();
     for (number, ((module, target, host, expected), is_up)) in
         PAIRS.iter().zip(of_exporter).enumerate()
     {

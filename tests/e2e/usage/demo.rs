@@ -122,7 +122,8 @@ fn sockets_take_over_where_a_container_denies_a_system_call() {
         (libc::SYS_unshare, libc::CLONE_NEWNET, libc::EPERM, "namespaces are denied; for eBPF"),
         (libc::SYS_bpf, BPF_MAP_CREATE, libc::ENOSYS, "this kernel has no eBPF"),
     ] {
-        let (net, mut program) = (Net::new(), heartprobe());
+        let net = Net::new();
+        let mut program = heartprobe();
         deny(&mut program, call, argument, Instead::Fail(errno));
         let (demo, _temporary) = start(&net, program);
         until_printed(&demo, &format!("timed by sockets: {reason}"));

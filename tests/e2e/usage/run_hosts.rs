@@ -41,7 +41,8 @@ fn refusal(net: &Net, command: &mut Command) -> (Option<i32>, String) {
 #[test]
 fn readme_command_pings_a_network_and_keeps_no_files() {
     require_root!();
-    let (net, temporary) = (Net::new(), folder());
+    let net = Net::new();
+    let temporary = folder();
     net.monitor.ip(&format!("addr add 192.0.2.100/24 dev {WIRE}"));
     net.fleet.ip(&format!("addr add 192.0.2.10/24 dev {WIRE}"));
     let readme = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../README.md")).unwrap();
@@ -76,7 +77,8 @@ fn closing_the_terminal_ends_the_run() {
 #[test]
 fn key_selects_signed_pings() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let command = |arguments: &str| {
         let mut command = heartprobe();
         command.current_dir(&files).args(arguments.split(' '));
@@ -243,7 +245,8 @@ fn log_flags_keep_the_log_on_a_terminal() {
 fn distant_host_gets_advice_and_each_summary_covers_its_own_run() {
     const HOST: &str = "198.19.0.1";
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let key = Key::from_bytes([7; 16]);
     fs::write(files.path().join("key"), "07".repeat(16)).unwrap();
     let host = Host::with_key(&net.fleet, HOST, key);
@@ -254,7 +257,8 @@ fn distant_host_gets_advice_and_each_summary_covers_its_own_run() {
         Screen::run(&net, &line, SIZES[0])
     };
     host.now(slow(Duration::from_millis(1_100)));
-    let (screen, advice) = (run("500ms"), "raise the timeout with -i");
+    let screen = run("500ms");
+    let advice = "raise the timeout with -i";
     screen.until_shown(&["1 dead", advice]);
     let summary = screen.quit();
     assert!(summary.contains(advice) && summary.contains("over 500ms"), "{summary}");
@@ -266,7 +270,8 @@ fn distant_host_gets_advice_and_each_summary_covers_its_own_run() {
     assert!(row[2] == "0%" && row[3].parse::<f64>().unwrap() >= 1_100.0, "{summary}");
 
     host.now(silent());
-    let (before, screen) = (host.pings(), run("500ms"));
+    let before = host.pings();
+    let screen = run("500ms");
     screen.until_shown(&["1 dead", "░░░"]);
     let summary = screen.quit();
     assert!(summary.contains("0 of 1 host replied"), "{summary}");
@@ -283,7 +288,8 @@ fn finish(mut run: Process) -> (Option<i32>, String) {
 #[test]
 fn count_names_the_hosts_of_a_list_and_needs_no_port() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let _taken = Server::start(&net.monitor, "127.0.0.1:9862", None);
     let list = "Name,IP Address\nshop-1,198.19.0.1/24\nshop-2,198.18.64.1/24\nlan,198.18.64.0/30\n";
     fs::write(files.path().join("list"), list).unwrap();
@@ -300,7 +306,8 @@ fn count_names_the_hosts_of_a_list_and_needs_no_port() {
 fn overdue_replies_are_received_and_unsent_pings_are_lost() {
     const HOST: &str = "198.19.0.1";
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     fs::write(files.path().join("key"), "07".repeat(16)).unwrap();
     let host = Host::with_key(&net.fleet, HOST, Key::from_bytes([7; 16]));
     host.now(slow(Duration::from_millis(1_500)));
@@ -314,7 +321,8 @@ fn overdue_replies_are_received_and_unsent_pings_are_lost() {
     }
     net.monitor.ip(&format!("route add unreachable {HOST}/32"));
     let (code, summary) = finish(run);
-    let (row, left) = (summary_row(&summary, HOST), host.pings());
+    let row = summary_row(&summary, HOST);
+    let left = host.pings();
     assert_eq!((code, row[0], row[1]), (Some(0), "10", &*left.to_string()), "{summary}");
     assert!(row[3].parse::<f64>().unwrap() >= 1_500.0, "{summary}");
     for note in [format!(": {left} replies came after"), format!(": {} ping", 10 - left)] {
@@ -325,7 +333,8 @@ fn overdue_replies_are_received_and_unsent_pings_are_lost() {
 #[test]
 fn count_fails_for_skipped_hosts_but_not_for_remarks() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     for (rest, expected) in
         [("198.18.64.008", 1), ("198.18.64.9:22", 1), ("-----\n198.19.0.1 again", 0)]
     {

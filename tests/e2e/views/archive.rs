@@ -108,7 +108,8 @@ fn write_old_history(storage: &Path) {
 #[test]
 fn each_outage_is_archived_once_whatever_fails() {
     require_root!("postgres");
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let storage = files.path().to_owned();
     let mut database = Postgres::start(&net.fleet, ADDRESS);
     let fleet = Racks::start(&net, 6, 4);
@@ -234,7 +235,8 @@ fn clusters_see_each_other_and_notice_a_silent_one() {
         }
         Daemon::run_in(files, cluster.namespace(number), &config)
     };
-    let (mut fra, ams): (Vec<_>, _) = ((0..3).map(start).collect(), start(3));
+    let mut fra: Vec<_> = (0..3).map(start).collect();
+    let ams = start(3);
     for monitor in fra.iter().chain([&ams]) {
         until_down(monitor, 1);
     }

@@ -97,7 +97,8 @@ impl Comparison {
 
     /// The truth allows for pauses. That must not excuse a monitor that stalls by itself.
     fn add_stalls(&mut self, cpus: &CpuWatch, truth: &Truth) {
-        let (stalled, allowed) = (cpus.stalled(truth), [0.0, MAX_STALLED]);
+        let stalled = cpus.stalled(truth);
+        let allowed = [0.0, MAX_STALLED];
         self.add("stalls", "sum", Some(stalled), Some(allowed), EXACT);
     }
 
@@ -184,7 +185,8 @@ fn trusting_the_clock() -> Command {
 }
 
 fn calibrate_monitor(xdp: &str, receiver: &str) {
-    let (net, cpus) = (Net::new(), CpuWatch::start());
+    let net = Net::new();
+    let cpus = CpuWatch::start();
     let (line, files) = start_line(&net, links::play);
     let scraping = format!("global: {{scrape_interval: 1s}}\nscrape_configs:\n{}", plain_job());
     let prometheus = Prometheus::start_with_config(&net.monitor, &scraping);
@@ -197,7 +199,9 @@ fn calibrate_monitor(xdp: &str, receiver: &str) {
     assert!(eventually(WITHIN, is_recorded), "{}", daemon.log());
     assert_eq!(daemon.scrape().engine("receive"), Some(receiver));
 
-    let (asked, targets, answered) = (now(), daemon.json("targets"), now());
+    let asked = now();
+    let targets = daemon.json("targets");
+    let answered = now();
     let is_new =
         |scrapes: &Vec<Bounds>| scrapes.last().is_some_and(|last| last[0] > answered + 1.0);
     let scrapes = poll(WITHIN, || Some(panels::scrapes(&prometheus)).filter(is_new)).unwrap();
@@ -207,7 +211,8 @@ fn calibrate_monitor(xdp: &str, receiver: &str) {
         .log()
         .last()
         .is_some_and(|ping| ping.time.as_secs_f64() > settled)));
-    let (truth, mut comparison) = (Truth::new(&line.log()), Comparison::default());
+    let truth = Truth::new(&line.log());
+    let mut comparison = Comparison::default();
     comparison.add_send_delay(&line.log());
     comparison.add_stalls(&cpus, &truth);
     compare_targets(&targets, [asked, answered], &truth, &mut comparison);
@@ -270,12 +275,14 @@ fn compare_downtime(
     truth: &Truth,
     comparison: &mut Comparison,
 ) {
-    let (start, end) = (minute.0, minute.0 + 60);
+    let start = minute.0;
+    let end = minute.0 + 60;
     // The history counts a host's `critical` seconds in the minute of its death.
     let reports = [(start, end - 4), (start, end), (start - 4, end)]
         .map(|(since, until)| daemon.json(&format!("report?limit=100&{}", period(since, until))));
     for host in links::all_hosts() {
-        let (scope, name) = (host.scope(), host.address.to_string());
+        let scope = host.scope();
+        let name = host.address.to_string();
         let [low, reported, high] = reports.each_ref().map(|report| {
             let row = list(&report["targets"]).find(|row| row["target"] == name);
             row.unwrap()["down_seconds"].as_f64().unwrap()
@@ -324,7 +331,8 @@ fn calibrate_summary(program: fn() -> Command, uses_sockets: bool) {
     for (mut process, line, hosts, _kept) in runs {
         // One host never replies.
         assert_eq!(process.exit(WITHIN).code(), Some(1), "{}", process.stderr());
-        let (summary, log) = (process.stdout(), line.log());
+        let summary = process.stdout();
+        let log = line.log();
         println!("{summary}{}", process.stderr());
         assert_eq!(process.stderr().contains("timed by sockets"), uses_sockets);
         comparison.add_send_delay(&log);
@@ -338,7 +346,8 @@ fn calibrate_summary(program: fn() -> Command, uses_sockets: bool) {
 fn compare_row(summary: &str, host: Host, log: &[LoggedPing], comparison: &mut Comparison) {
     let pings: Vec<_> = log.iter().filter(|ping| ping.arrival.host == host.address).collect();
     let rtts: Vec<_> = pings.iter().copied().filter_map(truth::rtt).collect();
-    let (sent, received) = (pings.len() as f64, rtts.len() as f64);
+    let sent = pings.len() as f64;
+    let received = rtts.len() as f64;
     let fold = |first: f64, add: fn(f64, f64) -> f64| {
         [0, 1].map(|side| rtts.iter().map(|rtt| rtt[side]).fold(first, add))
     };

@@ -154,15 +154,18 @@ fn talkative(passes: impl Fn(u16) -> bool + Send + 'static) -> Behaviour {
         let boot = 1 + pings / 50;
         signed_lie(move |pong| {
             let now = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_nanos() as u64;
-            (pong.received, pong.sent) = (now, now);
-            (pong.health, pong.boot) = (0x0400_0800, boot);
+            pong.received = now;
+            pong.sent = now;
+            pong.health = 0x0400_0800;
+            pong.boot = boot;
         })(ping)
     })
 }
 
 /// Answers only some of the pings, by their number.
 fn some(answers: impl Fn(u32) -> bool + Send + 'static) -> Behaviour {
-    let (mut pings, mut right) = (0, answer());
+    let mut pings = 0;
+    let mut right = answer();
     Box::new(move |ping| {
         pings += 1;
         if answers(pings) { right(ping) } else { Vec::new() }

@@ -115,8 +115,10 @@ fn failing_disk_affects_only_the_history() {
 fn outage_during_a_full_disk_never_counts_as_uptime() {
     const RACK: &str = "198.19.0.0/25";
     require_root!("unshare");
-    let (net, folder) = (Net::new(), folder());
-    let (racks, events) = (Racks::start(&net, 0, 0), folder.path().join("events"));
+    let net = Net::new();
+    let folder = folder();
+    let racks = Racks::start(&net, 0, 0);
+    let events = folder.path().join("events");
     let events = events.display();
     let mount =
         format!("mkdir {events} && mount -t tmpfs -o size=64k none {events} && exec \"$0\" \"$@\"");
@@ -143,7 +145,8 @@ fn outage_during_a_full_disk_never_counts_as_uptime() {
     daemon.until_logged("events are not recorded");
     // The outage spans several attempts to write.
     thread::sleep(2 * NOTED);
-    let (outage, recorded) = (dead.elapsed(), until_recorded(Some(0)));
+    let outage = dead.elapsed();
+    let recorded = until_recorded(Some(0));
     racks.revive(RACK);
     daemon.until_targets(126, "up", 4 * NOTED);
     fs::remove_file(filler).unwrap();

@@ -68,7 +68,8 @@ fn record_past(folder: &Path) {
 fn groups_zones_and_incidents_have_their_graphs() {
     require_root!("nft", "chromium", "chromedriver");
     let net = Net::new();
-    let (fleet, files) = (Racks::start(&net, RACKS, HOSTS_PER_RACK), folder());
+    let fleet = Racks::start(&net, RACKS, HOSTS_PER_RACK);
+    let files = folder();
     record_past(&files.path().join(FOLDER));
     let config = format!(
         "defaults: {{interval: 1s, timeout: 800ms, late_after: 800ms, witnesses: off}}\n{}",

@@ -25,7 +25,8 @@ const WITHIN: Duration = Duration::from_secs(150);
 fn history_survives_a_kill_and_is_drawn() {
     require_root!("nft", "chromium", "chromedriver");
     let net = Net::new();
-    let (fleet, files) = (Racks::start(&net, 4, 12), folder());
+    let fleet = Racks::start(&net, 4, 12);
+    let files = folder();
     let config = format!(
         "defaults: {{interval: 1s, timeout: 800ms, late_after: 800ms, witnesses: off}}\n{}- {{name: plain, history: off, targets: [198.19.200.1]}}\n",
         fleet.configure(files.path())
@@ -148,7 +149,8 @@ fn assert_report_suits_a_carrier(browser: &Browser<'_>) {
 fn failing_disk_is_logged_and_stops_no_verdict() {
     require_root!();
     let net = Net::new();
-    let (fleet, files) = (Racks::start(&net, 1, 4), folder());
+    let fleet = Racks::start(&net, 1, 4);
+    let files = folder();
     fs::write(files.path().join("latency"), "no folder").unwrap();
     let config = format!("defaults: {{interval: 1s}}\n{}", fleet.configure(files.path()));
     let daemon = Daemon::run_in(files, &net.monitor, &config);

@@ -58,7 +58,8 @@ fn assert_sums(series: &[Value], cases: &[(String, f64)]) {
 fn three_bad_minutes_show_in_a_week() {
     require_programs!("promtool");
     let blip = |usual: f64, bad: f64| format!("{usual}x62 {bad}x2 {usual}x60");
-    let (dead, pair) = (r#"group="web", state="dead""#, r#"from="a", to="b""#);
+    let dead = r#"group="web", state="dead""#;
+    let pair = r#"from="a", to="b""#;
     let input = [
         series("monitor_info", r#"cluster_identity="1""#, "1x125"),
         series("monitor_unfit", r#"reason="stalled""#, &blip(0.0, 1.0)),
@@ -208,7 +209,8 @@ fn reroute_shows_beside_a_farther_monitor() {
 fn zooming_into_an_outage_keeps_the_dead_host() {
     require_programs!("promtool");
     let in_last_hour = |title| query("group", title, "10m").replace("6h", "1h");
-    let (died, never_answered) = ("0x34 0+100x90", "0+100x125");
+    let died = "0x34 0+100x90";
+    let never_answered = "0+100x125";
     // The missed pings of 30 live hosts in a minute, the dead hosts, and the sum of all lines.
     for (missed, dead, outage, sum) in
         [(0, 1, died, 1.0), (0, 1, never_answered, 1.0), (1, 1, died, 1.19), (1, 30, died, 10.1)]

@@ -77,7 +77,8 @@ fn rack_behind_a_dead_switch_is_counted_and_listed() {
 fn split_cluster_shows_the_verdicts_of_its_majority() {
     require_root!("prometheus");
     let cluster = Cluster::new(3);
-    let (net, addresses) = (&cluster.net, cluster.addresses());
+    let net = &cluster.net;
+    let addresses = cluster.addresses();
     let _monitors = [0, 1, 2].map(|number| {
         let disk = folder_with_key('1');
         let config = configure(number, &addresses, &config());

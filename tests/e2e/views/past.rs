@@ -96,7 +96,8 @@ fn config(topology: &str, sites: &[&str]) -> String {
 #[test]
 fn finished_periods_keep_their_figures_or_say_what_is_missing() {
     require_root!("chromium", "chromedriver");
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let _reflector = reflect(&net.fleet);
     let start = (SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs() / DAY - 360) * DAY;
     record_delays(files.path(), start);

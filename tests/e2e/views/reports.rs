@@ -32,7 +32,8 @@ fn row<'a>(report: &'a Value, list: &str, key: &str, name: &str) -> &'a Value {
 #[test]
 fn report_tells_outages_from_maintenance_and_keeps_the_past() {
     require_root!("chromium", "chromedriver");
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let fleet = Racks::start(&net, 6, 8);
     let config = fleet.configure(files.path()) + FAST;
     let daemon = Daemon::run_in(files, &net.monitor, &config);
@@ -210,7 +211,8 @@ fn paused_monitor_observes_nothing() {
 fn boot_of_a_discovered_host_is_no_outage() {
     const HOSTS: [&str; 2] = ["198.19.0.1", "198.19.0.2"];
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let [configured, discovered] = HOSTS;
     fs::write(files.path().join("hosts.json"), "[]").unwrap();
     let config = |written: &[&str]| {

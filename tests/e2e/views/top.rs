@@ -104,7 +104,8 @@ impl Screen {
         let (_, drawn) = output.split_once("\u{1b}[?1049h").unwrap_or_default();
         assert!(!drawn.contains('\n'), "a line was printed: {drawn:?}");
         let mut cells = vec![vec![' '; self.size.0]; self.size.1];
-        let (mut line, mut column) = (0, 0);
+        let mut line = 0;
+        let mut column = 0;
         // The last sequence may be incomplete.
         let (complete, _) = drawn.rsplit_once('\u{1b}').unwrap_or_default();
         for sequence in complete.split("\u{1b}[").skip(1) {

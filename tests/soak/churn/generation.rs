@@ -116,7 +116,8 @@ pub fn configuration(living: Range<usize>) -> String {
         json!({"name": "drain", "groups": ["lasting"], "per_minute": 6_000, "webhook": webhook}),
     ];
     for generation in living.map(Generation) {
-        let (name, number) = (generation.group(), generation.0);
+        let name = generation.group();
+        let number = generation.0;
         groups.push(group(&name, &generation.service(), &name));
         let hosts = format!("group={name}");
         jobs.push(json!({"name": format!("job-{number}"), "hosts": hosts, "every": "1d"}));

@@ -77,7 +77,8 @@ impl Usage {
     /// Measures a monitor with this storage folder.
     pub fn of(daemon: &Daemon<'_>, folder: &Path, round: usize) -> Self {
         let heap = Memory::of(daemon.id()).expect("the monitor runs").own;
-        let (descriptors, threads) = (memory::descriptors(daemon.id()), daemon.threads().len());
+        let descriptors = memory::descriptors(daemon.id());
+        let threads = daemon.threads().len();
         let sizes = file_sizes(folder);
         let io = fs::read_to_string(format!("/proc/{}/io", daemon.id())).unwrap_or_default();
         let written = io.lines().find_map(|line| line.strip_prefix("write_bytes: "));
@@ -153,7 +154,8 @@ impl UsageHistory {
         let late = &self.0[self.0.len() - quarter..];
         let rounds = late[0].round - early[quarter - 1].round;
         let grown = BOUNDS.iter().filter_map(|bound| {
-            let (name, allowed) = (bound.name, bound.once + bound.per_round * rounds);
+            let name = bound.name;
+            let allowed = bound.once + bound.per_round * rounds;
             let rises = bound.measures.iter().map(|measure| {
                 let highest = early.iter().map(measure).fold(f64::MIN, f64::max);
                 late.iter().map(measure).fold(f64::MAX, f64::min) - highest

@@ -114,7 +114,8 @@ pub fn listen(port: u16, patience: Duration) -> io::Result<TcpListener> {
 
 /// Reads a request up to its body.
 pub fn read_head(reader: &mut BufReader<&TcpStream>) -> io::Result<String> {
-    let (stream, mut head) = (reader.get_ref(), String::new());
+    let stream = reader.get_ref();
+    let mut head = String::new();
     stream.set_read_timeout(Some(Duration::from_secs(1)))?;
     while reader.read_line(&mut head)? > 2 {}
     Ok(head)

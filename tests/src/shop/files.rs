@@ -82,7 +82,8 @@ curl -sS --noproxy '*' --connect-timeout 5 --data-binary "$script" $host:{MANAGE
 
     /// Returns a command that finds the stand-ins, and the hosts by their names.
     pub fn command(&self, program: &str) -> Command {
-        let (mut command, folder) = (Command::new(program), self.0.path());
+        let mut command = Command::new(program);
+        let folder = self.0.path();
         let path = format!("{}:{}", folder.display(), env::var("PATH").unwrap_or_default());
         command
             .env("PATH", path)

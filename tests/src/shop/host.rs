@@ -75,7 +75,8 @@ impl WebHost {
 
     /// Starts the agent, with further keys for its service.
     pub fn start_agent(&mut self, keys: &str) {
-        let (name, config) = (self.name, guide::block("services", "monitors:"));
+        let name = self.name;
+        let config = guide::block("services", "monitors:");
         let logs = format!("  - {{name: logship, check: {{tcp: '192.0.2.1:{LOG_PORT}'}}}}\n");
         let logs = if self.ships_logs { &logs } else { "" };
         let config = format!("{config}{keys}{logs}host: {name}\nsocket: {name}.sock\n");

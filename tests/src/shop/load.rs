@@ -30,7 +30,8 @@ pub struct Load {
 impl Load {
     /// Starts so many requests a second.
     pub fn start(namespace: &Namespace, front: SocketAddr, rate: u32) -> Self {
-        let ((sender, results), mut due) = (mpsc::channel(), Instant::now());
+        let (sender, results) = mpsc::channel();
+        let mut due = Instant::now();
         let turn = move || {
             let sender = sender.clone();
             thread::spawn(move || sender.send(request(front).unwrap_or(false)));

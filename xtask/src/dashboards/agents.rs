@@ -19,7 +19,8 @@ pub fn dashboard() -> Dashboard {
 /// Returns a row for each name of a service. `matcher` selects groups.
 pub fn by_name(matcher: &str) -> Panel {
     let series = |states: &str| format!("heartprobe_services_by_name{{{matcher}, {states}}}");
-    let (up, all) = (series(r#"state="up""#), series(r#"state!="""#));
+    let up = series(r#"state="up""#);
+    let all = series(r#"state!="""#);
     let now = |series: &str| {
         let per_group = format!("sum without (state) ({series})");
         format!("sum by (service) ({})", per_cluster("group, service", &per_group))

@@ -33,7 +33,8 @@ impl Hosts {
     /// Leaves out hosts that were silent throughout, or dead or unknown when the window began. Their
     /// gauges keep the values of an older reply. A zombie (5) still answers.
     fn if_answering(self, expression: &str) -> String {
-        let (missed, matchers) = (self.samples("missed"), self.matchers);
+        let missed = self.samples("missed");
+        let matchers = self.matchers;
         let length = self.window.trim_matches(['[', ']']);
         let state = format!("heartprobe_target_state{{{matchers}}} offset {length}");
         format!("({expression} unless min_over_time({missed}) > 0 unless {state} >= 4 != 5)")
@@ -81,8 +82,10 @@ impl Hosts {
     /// still, have no line and get no place.
     pub fn loss_rank(self) -> String {
         let missed = |window| self.during(window).samples("scheduled_pings_missed_total");
-        let ([before, after], missed) = (RANGE_ENDS.map(missed), missed(WHOLE_RANGE));
-        let (silent, places) = (self.silent(), MAX_LINES / 2);
+        let [before, after] = RANGE_ENDS.map(missed);
+        let missed = missed(WHOLE_RANGE);
+        let silent = self.silent();
+        let places = MAX_LINES / 2;
         let dead = format!("({silent} unless {after} == {before})");
         format!(
             "1e9 + topk({places}, max by (group, target) ({dead} > 0)) \

@@ -78,10 +78,12 @@ impl Dashboard {
     pub fn row(mut self, title: &str, panels: impl IntoIterator<Item = Panel>) -> Self {
         let heading = json!({"type": "row", "title": title, "collapsed": false, "panels": []});
         self.place(heading, (0, self.bottom), (COLUMNS, 1));
-        let (mut x, mut line) = (0, self.bottom);
+        let mut x = 0;
+        let mut line = self.bottom;
         for panel in panels {
             if x + panel.width > COLUMNS {
-                (x, line) = (0, self.bottom);
+                x = 0;
+                line = self.bottom;
             }
             self.place(panel.json, (x, line), (panel.width, panel.height));
             x += panel.width;

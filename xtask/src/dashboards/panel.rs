@@ -213,7 +213,8 @@ impl Panel {
 
     /// Its width in columns of 24, and its height.
     pub const fn size(mut self, width: u32, height: u32) -> Self {
-        (self.width, self.height) = (width, height);
+        self.width = width;
+        self.height = height;
         self
     }
 

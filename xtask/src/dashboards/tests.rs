@@ -63,7 +63,8 @@ fn data_source_job_and_instance_are_variables() {
 #[test]
 fn panels_are_side_by_side() {
     for dashboard in all() {
-        let (mut ids, mut taken) = (HashSet::new(), HashSet::new());
+        let mut ids = HashSet::new();
+        let mut taken = HashSet::new();
         for panel in list(&dashboard, "panels") {
             assert!(ids.insert(panel["id"].as_u64().unwrap()));
             let [x, y, width, height] =

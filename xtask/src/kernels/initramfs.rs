@@ -78,7 +78,8 @@ impl Initramfs {
         self.paths.insert(path.to_owned());
         let path = path.to_string_lossy();
         let name = path.trim_start_matches('/');
-        let (length, name_length) = (content.len() as u32, name.len() as u32 + 1);
+        let length = content.len() as u32;
+        let name_length = name.len() as u32 + 1;
         // Inode, mode, owner, group, links, time, size, device (two of two), length of the name, checksum.
         let fields =
             [self.paths.len() as u32, mode, 0, 0, 1, 0, length, 0, 0, 0, 0, name_length, 0];

@@ -25,7 +25,8 @@ pub fn package(
     maintainer: &str,
     revision: u32,
 ) -> Result<PathBuf> {
-    let (name, version) = (tree.product.name(), format!("{VERSION}-{revision}"));
+    let name = tree.product.name();
+    let version = format!("{VERSION}-{revision}");
     let changes = tree.document("changelog.Debian")?;
     let date = process::answer(Command::new("date").arg("--rfc-email")).context("`date` fails")?;
     fs::write(

@@ -117,7 +117,8 @@ pub fn archive(root: &Path, product: Product, all: &[Programs], output: &Path) -
     let layout = Layout(output.join("image"));
     empty_folder(&layout.0)?;
     fs::create_dir_all(layout.0.join("blobs/sha256"))?;
-    let (mut manifests, mut for_docker) = (Vec::new(), Vec::new());
+    let mut manifests = Vec::new();
+    let mut for_docker = Vec::new();
     for programs in all.iter().filter(|built| built.product == product) {
         let platform = json!({"os": "linux", "architecture": programs.architecture.name()});
         let (layer, uncompressed) = layer(root, programs, output)?;
@@ -127,7 +128,8 @@ pub fn archive(root: &Path, product: Product, all: &[Programs], output: &Path) -
         config["rootfs"] = json!({"type": "layers", "diff_ids": [uncompressed]});
         let config = layout.add_json("application/vnd.oci.image.config.v1+json", &config)?;
         if for_docker.is_empty() {
-            let (config, layer) = (Layout::path(&config), Layout::path(&layer));
+            let config = Layout::path(&config);
+            let layer = Layout::path(&layer);
             for_docker
                 .push(json!({"Config": config, "Layers": [layer], "RepoTags": [product.image()]}));
         }
@@ -155,7 +157,8 @@ pub fn archive(root: &Path, product: Product, all: &[Programs], output: &Path) -
 
 /// Returns the only layer, and its digest before it was compressed.
 fn layer(root: &Path, programs: &Programs, output: &Path) -> Result<(Vec<u8>, String)> {
-    let (folder, file) = (output.join("root"), output.join("layer.tar"));
+    let folder = output.join("root");
+    let file = output.join("layer.tar");
     lay_out(root, programs, &folder)?;
     let writable = writable(programs.product);
     for inner in writable {

@@ -28,7 +28,8 @@ fn from(value: impl Fn(&str) -> Option<String>) -> Result<String> {
         .unwrap_or_default();
     // The variables may have both, as `NAME <ADDRESS>`.
     let (beside, address) = written.split_once('<').unwrap_or(("", &written));
-    let (beside, address) = (beside.trim(), address.trim().trim_end_matches('>'));
+    let beside = beside.trim();
+    let address = address.trim().trim_end_matches('>');
     let name = value("DEBFULLNAME")
         .or_else(|| (!beside.is_empty()).then(|| beside.to_owned()))
         .or_else(|| first(&["user.name", "account"]))

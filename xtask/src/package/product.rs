@@ -46,7 +46,8 @@ impl Product {
 
     /// Returns the file name of the Debian package. `revision` counts the packages of one version.
     pub fn debian_package(self, architecture: Architecture, revision: u32) -> String {
-        let (name, architecture) = (self.name(), architecture.name());
+        let name = self.name();
+        let architecture = architecture.name();
         format!("{name}_{VERSION}-{revision}_{architecture}.deb")
     }
 

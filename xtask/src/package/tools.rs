@@ -19,7 +19,8 @@ pub const CARGO_CYCLONEDX: Tool = Tool { subcommand: "cyclonedx", version: "0.5.
 impl Tool {
     /// Returns the command that runs the tool in the repository. The first call installs the tool below `target/`.
     pub fn command(&self, root: &Path) -> Result<Command> {
-        let (name, version) = (format!("cargo-{}", self.subcommand), self.version);
+        let name = format!("cargo-{}", self.subcommand);
+        let version = self.version;
         let folder = root.join(format!("target/tools/{name}-{version}"));
         let program = folder.join("bin").join(&name);
         if !program.is_file() {

@@ -99,7 +99,8 @@ impl TestCase {
     fn run_with(&self, includes_ignored: bool) -> Result<Outcome> {
         // Reading a pipe would hang if the test left a child process behind.
         let file = || memfd_create("output", MemfdFlags::CLOEXEC).map(File::from);
-        let (stdout, stderr) = (file()?, file()?);
+        let stdout = file()?;
+        let stderr = file()?;
         let mut test = Command::new(&self.program);
         isolate(&mut test)
             .args(["--exact", &self.name, "--nocapture"])

@@ -38,7 +38,8 @@ pub fn check(root: &Path) -> Result<()> {
     }
     let demo = tree(root, "--edges normal,build")?;
     let quick = tree(root, &format!("{E2E_SELECTION} --edges normal,build,dev"))?;
-    let (demo, mut quick) = (packages(&demo), packages(&quick));
+    let demo = packages(&demo);
+    let mut quick = packages(&quick);
     quick.retain(|(package, _)| demo.iter().any(|(name, _)| name == package));
     ensure!(
         quick.is_subset(&demo),
@@ -46,7 +47,8 @@ pub fn check(root: &Path) -> Result<()> {
         quick.difference(&demo).collect::<Vec<_>>()
     );
     let single = tree(root, "--package xtask --edges normal,build,dev")?;
-    let (single, tests) = (packages(&single), packages(&tests));
+    let single = packages(&single);
+    let tests = packages(&tests);
     ensure!(
         single.is_subset(&tests),
         "`cargo xtask test NAME` builds with other features than the workspace: adjust the dev-dependencies of xtask/Cargo.toml\n{:?}",
@@ -67,7 +69,8 @@ fn tree(root: &Path, selection: &str) -> Result<String> {
 
 /// Describes each dependency in `other` whose features differ from those in `tests`.
 fn differences(other: &str, tests: &str) -> Vec<String> {
-    let (other, tests) = (dependencies(other), dependencies(tests));
+    let other = dependencies(other);
+    let tests = dependencies(tests);
     let describe = |&(package, features): &(&str, &str)| {
         let wanted = tests.iter().find(|(name, _)| *name == package);
         let wanted = wanted.map_or("", |(_, features)| features);

@@ -45,7 +45,8 @@ fn read_sources(root: &Path, folder: &str, sources: &mut Vec<(String, String)>) 
 }
 
 fn check_sources(sources: &[(String, String)]) -> Result<()> {
-    let (imports, mut cleared) = (imports(sources), BTreeSet::new());
+    let imports = imports(sources);
+    let mut cleared = BTreeSet::new();
     (imports.keys()).try_for_each(|file| visit(file, &imports, &mut Vec::new(), &mut cleared))
 }
 
@@ -104,9 +105,11 @@ fn paths_in<'a>(text: &'a str, module: &[&'a str]) -> Vec<RustPath<'a>> {
     let code = text.split("\nmod tests {").take(1).flat_map(str::lines);
     let code = code.flat_map(|line| line.split("//").take(1));
     let pieces = code.flat_map(|line| line.split_inclusive(|char| !is_of_name(char)));
-    let (mut paths, mut path) = (Vec::new(), module.to_vec());
+    let mut paths = Vec::new();
+    let mut path = module.to_vec();
     // The prefixes of the open braces, and whether the last thing read was a `::`.
-    let (mut prefixes, mut continues) = (Vec::<RustPath<'a>>::new(), false);
+    let mut prefixes = Vec::<RustPath<'a>>::new();
+    let mut continues = false;
     let mut pieces = pieces.peekable();
     while let Some(piece) = pieces.next() {
         let name = piece.trim_end_matches(|char| !is_of_name(char));

@@ -83,7 +83,9 @@ pub fn build(programs: &[TestProgram]) -> Result<Vec<TestCase>> {
 
 /// Returns the arguments of each call of cargo that these programs need.
 fn commands(programs: &[TestProgram]) -> Vec<String> {
-    let (mut commands, mut libraries, mut binaries) = (Vec::new(), Vec::new(), Vec::new());
+    let mut commands = Vec::new();
+    let mut libraries = Vec::new();
+    let mut binaries = Vec::new();
     for program in programs {
         let package = program.package.as_str();
         if program.is_e2e() {
@@ -148,7 +150,8 @@ fn add_declarations(folder: &Path, declared: &mut Vec<String>) -> io::Result<()>
 
 /// Returns the modules of a source file, each as `name::`, and its tests.
 fn declarations(source: &str) -> Vec<String> {
-    let (mut declared, mut is_test) = (Vec::new(), false);
+    let mut declared = Vec::new();
+    let mut is_test = false;
     for line in source.lines().map(str::trim_start) {
         let name_after = |keyword| line.split_once(keyword)?.1.split([' ', ';', '(']).next();
         is_test |= line.starts_with("#[test") || line.starts_with("#[tokio::test");

@@ -43,7 +43,8 @@ fn find_pages(root: &Path, folder: &Path, pages: &mut Vec<PathBuf>) -> Result<()
 
 /// Returns the numbers of the lines that are too long, except in code blocks, tables and comments.
 fn long_lines(text: &str, width: usize) -> Vec<usize> {
-    let (mut in_fence, mut in_paragraph) = (false, false);
+    let mut in_fence = false;
+    let mut in_paragraph = false;
     let mut numbers = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
         let content = line.trim_start();

@@ -21,7 +21,8 @@ impl PublicCopy {
         }
         let folder = env::temp_dir().join(format!("heartprobe-test-{}", std::process::id()));
         fs::create_dir(&folder)?;
-        let (copy, public) = (Self(folder), fs::Permissions::from_mode(0o755));
+        let copy = Self(folder);
+        let public = fs::Permissions::from_mode(0o755);
         fs::set_permissions(&copy.0, public.clone())?;
         for name in ["heartprobe", "heartprobe-agent"] {
             fs::copy(daemon.with_file_name(name), copy.0.join(name))?;

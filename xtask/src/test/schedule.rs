@@ -140,7 +140,8 @@ pub fn run(
     let mut known = cases.len();
     enqueue(&mut lanes, cases);
     let (sender, ended) = mpsc::channel();
-    let (mut measured_at, mut times) = (Instant::now(), CpuTimes::now());
+    let mut measured_at = Instant::now();
+    let mut times = CpuTimes::now();
     thread::scope(|scope| {
         let mut result = Ok(());
         let mut build = Some(scope.spawn(|| {
@@ -163,11 +164,13 @@ pub fn run(
             if measured_at.elapsed() >= TICK {
                 let now = CpuTimes::now();
                 has_spare_cpu = now.load_since(&times) < MAX_LOAD;
-                (measured_at, times) = (Instant::now(), now);
+                measured_at = Instant::now();
+                times = now;
             }
             for (index, lane) in lanes.iter_mut().enumerate() {
                 while let Some(case) = lane.next(&mut has_spare_cpu) {
-                    let (sender, nice) = (&sender, lane.nice);
+                    let sender = &sender;
+                    let nice = lane.nice;
                     scope.spawn(move || {
                         lower_priority(nice);
                         let started = Instant::now();

@@ -166,7 +166,8 @@ impl TestRun<'_> {
             let prepare = |case: TestCase| case.env("PATH", &path).env("HEARTPROBE_BIN", &daemon);
             cases.into_iter().map(prepare).collect()
         };
-        let (mut finished, mut has_failed) = (0, false);
+        let mut finished = 0;
+        let mut has_failed = false;
         let more = || build_more().map(prepare);
         schedule::run(prepare(cases), more, |case, outcome, time, all| {
             finished += 1;

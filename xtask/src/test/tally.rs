@@ -48,7 +48,8 @@ impl fmt::Display for Tally {
             writeln!(f, "=== FAILED: {test}")?;
         }
         let result = if self.has_failures() { "FAILED" } else { "ok" };
-        let (passed, failed) = (self.passed, self.failed.len());
+        let passed = self.passed;
+        let failed = self.failed.len();
         let skipped: usize = self.skipped.values().sum();
         writeln!(f, "test result: {result}. {passed} passed; {failed} failed; {skipped} skipped")
     }

@@ -140,7 +140,8 @@ impl Authorities {
 }
 
 fn is_valid(der: &[u8], now: UnixTime) -> bool {
-    let (start, end) = (x509::not_before(der), x509::not_after(der));
+    let start = x509::not_before(der);
+    let end = x509::not_after(der);
     (start.unwrap_or(0)..=end.unwrap_or(u64::MAX)).contains(&now.as_secs())
 }
 
@@ -149,7 +150,8 @@ fn is_valid(der: &[u8], now: UnixTime) -> bool {
 fn verify_trusted(certificate: &[u8], time: UnixTime) -> Result<(), Error> {
     let validity = x509::not_before(certificate).zip(x509::not_after(certificate));
     let (not_before, not_after) = validity.ok_or(CertificateError::BadEncoding)?;
-    let (not_before, not_after) = (unix_time(not_before), unix_time(not_after));
+    let not_before = unix_time(not_before);
+    let not_after = unix_time(not_after);
     let error = if time < not_before {
         CertificateError::NotValidYetContext { time, not_before }
     } else if time > not_after {

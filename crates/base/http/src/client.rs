@@ -127,7 +127,8 @@ impl HttpClient {
                 return Ok(OpenAnswer { answer, url, proxy_name });
             };
             if answer.status() == StatusCode::SEE_OTHER {
-                (head.method, body) = (Method::GET, Bytes::new());
+                head.method = Method::GET;
+                body = Bytes::new();
             }
             if next.origin() != url.origin() {
                 let content_type = head.headers.remove(CONTENT_TYPE);
@@ -152,7 +153,8 @@ impl HttpClient {
             None if url.scheme() == "https" || proxy.is_some() => TlsOptions::default().load()?,
             None => TlsOptions::unused()?,
         };
-        let (mut url, mut resolver) = (url.clone(), SystemResolver(None));
+        let mut url = url.clone();
+        let mut resolver = SystemResolver(None);
         let server_name = self.options.tls.server_name.as_deref();
         if let Some(name) = server_name.filter(|name| {
             url.scheme() == "https" && proxy.is_none() && name.parse::<std::net::IpAddr>().is_err()

@@ -126,7 +126,8 @@ pub fn read_tls_config(field: &Field<'_>) -> Option<TlsOptions> {
 /// Reads the keys of `tls_config` from a mapping that may have other keys, too.
 pub fn read_tls(section: &Field<'_>) -> Option<TlsOptions> {
     let keys = TlsKeys::of(section);
-    let (ca, certificate) = (keys.ca_file.file(), keys.cert_file.file());
+    let ca = keys.ca_file.file();
+    let certificate = keys.cert_file.file();
     let key = match keys.key_file.given() {
         Some(field) => Some(field.secret_file()?),
         None => None,

@@ -66,7 +66,8 @@ fn poller<T: Send + Sync + 'static>(
     files: Vec<PathBuf>,
     read: impl Fn() -> anyhow::Result<T> + Send + 'static,
 ) -> Poller {
-    let (mut known, mut has_failed) = (None, false);
+    let mut known = None;
+    let mut has_failed = false;
     Box::new(move || {
         let Some(value) = value.upgrade() else {
             return false;
@@ -77,7 +78,8 @@ fn poller<T: Send + Sync + 'static>(
             match read() {
                 Ok(new) => {
                     *lock(&value) = Arc::new(new);
-                    (known, has_failed) = (stamps, false);
+                    known = stamps;
+                    has_failed = false;
                 }
                 Err(_) if has_failed => {}
                 Err(error) => {
@@ -115,7 +117,8 @@ mod tests {
     #[test]
     fn only_valid_changes_replace_the_value() {
         let folder = tempfile::tempdir().unwrap();
-        let (file, value) = (folder.path().join("number"), Followed::fixed(1_u8));
+        let file = folder.path().join("number");
+        let value = Followed::fixed(1_u8);
         let followed_file = file.clone();
         let read = move || Ok(fs::read_to_string(&followed_file)?.parse()?);
         let mut poll = poller(Arc::downgrade(&value.0), vec![file.clone()], read);

@@ -47,7 +47,8 @@ pub fn needed<'a>(chain: Chain<'_>, candidates: Vec<Issuer<'a>>, now: UnixTime) 
 
 /// Returns the candidates to which the names of issuers lead from a server's certificate.
 fn reachable<'a>(own: &[u8], mut candidates: Vec<Issuer<'a>>) -> Vec<Issuer<'a>> {
-    let (mut found, mut names) = (Vec::new(), vec![x509::raw_issuer(own)]);
+    let mut found = Vec::new();
+    let mut names = vec![x509::raw_issuer(own)];
     while let Some(name) = names.pop() {
         let named = candidates.extract_if(.., |issuer| x509::raw_subject(issuer.der) == name);
         for issuer in named.take(MAX_ISSUERS - found.len()) {

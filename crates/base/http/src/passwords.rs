@@ -90,7 +90,8 @@ impl Users {
             let network = network(client);
             let place = CheckedPasswords::lock().queue(network);
             let is_suspect = place.is_none();
-            let (user, password) = (user.to_owned(), password.to_owned());
+            let user = user.to_owned();
+            let password = password.to_owned();
             let check = move || {
                 let _place = place;
                 // A browser sends the same one several times at once.

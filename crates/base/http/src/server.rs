@@ -90,7 +90,8 @@ pub async fn serve(
         let state = stream.state.clone();
         let address = client.ip();
         let server = stream.stream.local_addr().map_or(address, |at| at.ip());
-        let (router, watcher) = (router.clone(), graceful.watcher());
+        let router = router.clone();
+        let watcher = graceful.watcher();
         let tls = access.borrow().tls.clone();
         let client = Client { address, server, access: access.clone(), state: state.clone() };
         let task = tokio::spawn(async move {

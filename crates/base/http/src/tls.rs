@@ -97,7 +97,8 @@ impl TlsOptions {
         let identity = Followed::read(vec![certificate.clone(), key.clone()], move || {
             let (chain, secret) = read_identity(&certificate, &key)?;
             CertifiedKey::from_der(chain, secret, &cryptography()).with_context(|| {
-                let (certificate, key) = (certificate.display(), key.display());
+                let certificate = certificate.display();
+                let key = key.display();
                 format!("{key} is not the key of {certificate}")
             })
         })?;

@@ -168,8 +168,9 @@ mod tests {
     fn certificate(tag: u8, time: &str) -> Vec<u8> {
         let element = |tag, content: &[u8]| [&[tag, content.len() as u8], content].concat();
         let validity = [element(UTC_TIME, b"200101000000Z"), element(tag, time.as_bytes())];
-        let (version, serial, empty) =
-            (element(0xa0, &[2, 1, 2]), element(2, &[7]), element(SEQUENCE, &[]));
+        let version = element(0xa0, &[2, 1, 2]);
+        let serial = element(2, &[7]);
+        let empty = element(SEQUENCE, &[]);
         let signed = [version, serial, empty.clone(), empty, element(SEQUENCE, &validity.concat())];
         element(SEQUENCE, &element(SEQUENCE, &signed.concat()))
     }

@@ -137,7 +137,8 @@ impl Connection {
         // SAFETY: it consists of integers, so zeros are valid.
         let mut info: libc::tcp_info = unsafe { std::mem::zeroed() };
         let mut length = size_of_val(&info) as libc::socklen_t;
-        let (socket, to) = (self.0.as_raw_fd(), (&raw mut info).cast());
+        let socket = self.0.as_raw_fd();
+        let to = (&raw mut info).cast();
         // SAFETY: the kernel writes at most `length` bytes to `info`.
         let result =
             unsafe { libc::getsockopt(socket, libc::SOL_TCP, libc::TCP_INFO, to, &raw mut length) };
@@ -178,7 +179,8 @@ impl Poller {
 
     /// Returns the tokens of all changes so far, each with whether its connection has an error.
     pub fn changes(&self) -> io::Result<Vec<(u64, bool)>> {
-        let (mut changes, mut events) = (Vec::new(), Vec::with_capacity(EVENTS));
+        let mut changes = Vec::new();
+        let mut events = Vec::with_capacity(EVENTS);
         loop {
             let now = Timespec::default();
             let count = epoll::wait(&self.epoll, spare_capacity(&mut events), Some(&now))?;

@@ -193,7 +193,8 @@ impl Socket {
 
     /// Sends all messages of `outbox` and empties it. One that fails does not hold up the others. Returns how many failed.
     pub fn flush<const ROOM: usize>(&self, outbox: &mut Outbox<ROOM>) -> usize {
-        let (mut next, mut failed) = (0, 0);
+        let mut next = 0;
+        let mut failed = 0;
         while next < outbox.len() {
             next += match self.send(outbox, next) {
                 Ok(count) => count.max(1),

@@ -135,7 +135,9 @@ mod tests {
     #[test]
     fn real_time_is_the_boot_plus_the_uptime() {
         let uptime = || (boot_time().0 / 1_000_000).cast_signed();
-        let (before, (real, boot), after) = (uptime(), realtime_and_boot(), uptime());
+        let before = uptime();
+        let (real, boot) = realtime_and_boot();
+        let after = uptime();
         // Each value is rounded down to ms.
         assert!((before..=after + 1).contains(&(real.as_millis() as i64 - boot)));
     }

@@ -114,7 +114,8 @@ mod tests {
         for text in ["y\n", "without end "] {
             let output = text.repeat(100_000);
             let mut pipe = output.as_bytes();
-            let (mut lines, mut bytes) = (0, 0);
+            let mut lines = 0;
+            let mut bytes = 0;
             first_lines(&mut pipe, |line| {
                 lines += 1;
                 bytes += line.len();

@@ -63,7 +63,9 @@ impl HangDetector {
 
     /// Yields the next time to wait, until the thread hangs.
     fn intervals(&self, limit: Duration) -> impl Iterator<Item = Duration> {
-        let (mut total, mut blocked, mut last) = (Duration::ZERO, Duration::ZERO, None);
+        let mut total = Duration::ZERO;
+        let mut blocked = Duration::ZERO;
+        let mut last = None;
         std::iter::from_fn(move || {
             let activity = self.activity();
             if last.replace(activity) != Some(activity) || activity == Activity::Runnable {
@@ -123,7 +125,8 @@ mod tests {
 
     #[test]
     fn blocked_thread_gets_no_extension() {
-        let (detector, (release, released)) = (HangDetector::default(), mpsc::channel());
+        let detector = HangDetector::default();
+        let (release, released) = mpsc::channel();
         let thread = thread::spawn(detector.observe(move || released.recv().unwrap()));
         let hangs = (0..600).any(|_| {
             thread::sleep(CHECK_INTERVAL);

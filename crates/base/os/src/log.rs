@@ -214,14 +214,16 @@ struct LogLayer;
 impl<S: tracing::Subscriber> Layer<S> for LogLayer {
     fn on_event(&self, event: &tracing::Event<'_>, _: tracing_subscriber::layer::Context<'_, S>) {
         let Some(log) = LOG.get() else { return };
-        let (level, module) = (*event.metadata().level(), event.metadata().target());
+        let level = *event.metadata().level();
+        let module = event.metadata().target();
         let line = || {
             let mut record = LogLine::new(log.format, level);
             event.record(&mut record);
             record.finish()
         };
         if level <= Level::WARN && log.is_held.get().is_some_and(|is_held| is_held(module)) {
-            let (line, message) = (line(), held::message(event));
+            let line = line();
+            let message = held::message(event);
             let mut held = log.held();
             held.push(line);
             held.last_message = message;

@@ -63,7 +63,8 @@ fn commit_headroom() -> Option<u64> {
     let mode = fs::read_to_string("/proc/sys/vm/overcommit_memory").ok();
     mode.filter(|mode| mode.trim() == "2")?;
     let memory = fs::read_to_string("/proc/meminfo").ok()?;
-    let (limit, used) = (field(&memory, "CommitLimit:")?, field(&memory, "Committed_AS:")?);
+    let limit = field(&memory, "CommitLimit:")?;
+    let used = field(&memory, "Committed_AS:")?;
     Some(limit.saturating_sub(used) << 10)
 }
 

@@ -243,7 +243,8 @@ mod tests {
 
     #[test]
     fn thread_is_stalled_until_it_makes_progress_or_returns() {
-        let ((wake, woken), (confirm, confirmed)) = (mpsc::channel(), mpsc::channel());
+        let (wake, woken) = mpsc::channel();
+        let (confirm, confirmed) = mpsc::channel();
         let run = move || {
             for () in woken {
                 progress();

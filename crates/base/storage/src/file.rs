@@ -62,7 +62,8 @@ impl SavedFile {
         folder: &Path,
         parse: fn(Vec<u8>) -> Result<T, ReadError>,
     ) -> Option<T> {
-        let (path, folder) = (folder.join(self.name), folder.to_owned());
+        let path = folder.join(self.name);
+        let folder = folder.to_owned();
         let reading = Reading::start(vec![path.clone()], move || self.read(&folder, parse));
         reading.await.in_time().unwrap_or_else(|| {
             self.warn(&path, &io::Error::from(io::ErrorKind::TimedOut).into());
@@ -93,7 +94,8 @@ impl SavedFile {
     }
 
     fn warn(&self, path: &Path, error: &ReadError) {
-        let (Self { content, loss, .. }, path) = (self, path.display());
+        let Self { content, loss, .. } = self;
+        let path = path.display();
         tracing::warn!(%path, "cannot use the {content} of the last run in {path}: {error}; {loss}");
     }
 

@@ -103,7 +103,8 @@ impl<T> Reading<T> {
         let taken = take_in(saved);
         for path in &self.paths {
             unread::release(path);
-            let (path, seconds) = (path.display(), self.began.elapsed().as_secs());
+            let path = path.display();
+            let seconds = self.began.elapsed().as_secs();
             tracing::info!(%path, "finished reading {path} after {seconds} s");
         }
         taken
@@ -114,7 +115,8 @@ impl<T: Send + 'static> Reading<T> {
     /// Starts to `read` these files or folders, and waits unless the disk hangs for
     /// [`DISK_TIMEOUT`].
     pub async fn start(paths: Vec<PathBuf>, read: impl FnOnce() -> T + Send + 'static) -> Self {
-        let (detector, began) = (HangDetector::default(), Instant::now());
+        let detector = HangDetector::default();
+        let began = Instant::now();
         let mut result = spawn(detector.observe(read), ());
         let progress = match detector.wait(&mut result, DISK_TIMEOUT).await {
             Ok(Ok(saved)) => Progress::InTime(saved),
@@ -126,7 +128,8 @@ impl<T: Send + 'static> Reading<T> {
 
     /// Works like [`Self::start`], but blocks the calling thread for up to [`PATIENCE`].
     pub fn start_blocking(paths: Vec<PathBuf>, read: impl FnOnce() -> T + Send + 'static) -> Self {
-        let ((running, ended), began) = (mpsc::channel::<Infallible>(), Instant::now());
+        let (running, ended) = mpsc::channel::<Infallible>();
+        let began = Instant::now();
         let mut result = spawn(read, running);
         let _ = supervisor::receive(&ended, PATIENCE);
         let progress = match result.try_recv() {
@@ -213,7 +216,8 @@ mod tests {
     #[test]
     fn unreadable_file_is_set_aside_before_it_is_replaced() {
         let storage = tempfile::tempdir().unwrap();
-        let (folder, away) = (storage.path().join("here"), storage.path().join("away"));
+        let folder = storage.path().join("here");
+        let away = storage.path().join("away");
         let file = folder.join("jobs.json");
         replace(&file, b"old").unwrap();
         // The volume is gone for a moment.

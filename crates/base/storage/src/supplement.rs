@@ -154,7 +154,8 @@ mod tests {
     #[test]
     fn unreadable_file_is_set_aside_and_a_link_is_not_followed() {
         let storage = tempfile::tempdir().unwrap();
-        let (folder, other) = (storage.path(), storage.path().join("other"));
+        let folder = storage.path();
+        let other = storage.path().join("other");
         let [first, second] = NOTES.paths(folder);
         fs::create_dir(&first).unwrap();
         fs::write(&other, "kept").unwrap();
@@ -193,7 +194,8 @@ mod tests {
     #[test]
     fn write_that_is_torn_at_any_byte_leaves_the_one_before() {
         let storage = tempfile::tempdir().unwrap();
-        let (folder, [path, _]) = (storage.path(), NOTES.paths(storage.path()));
+        let folder = storage.path();
+        let [path, _] = NOTES.paths(storage.path());
         let mut writer = NOTES.writer(folder, 7);
         write(&mut writer, "first").unwrap();
         let old = fs::read(&path).unwrap();
@@ -226,7 +228,8 @@ mod tests {
     #[test]
     fn unread_file_is_not_overwritten() {
         let storage = tempfile::tempdir().unwrap();
-        let (folder, [path, _]) = (storage.path(), NOTES.paths(storage.path()));
+        let folder = storage.path();
+        let [path, _] = NOTES.paths(storage.path());
         write(&mut NOTES.writer(folder, 7), "last run").unwrap();
         unread::protect(&path);
         write(&mut NOTES.writer(folder, 8), "this run").unwrap_err();

@@ -232,7 +232,8 @@ mod tests {
 
     #[test]
     fn daylight_saving_is_handled_as_by_cron() {
-        let (spring, autumn) = ("2026-03-29T00:00:00Z", "2026-10-24T23:59:00Z");
+        let spring = "2026-03-29T00:00:00Z";
+        let autumn = "2026-10-24T23:59:00Z";
         for (cron, after, expected) in [
             ("30 2 * * *", spring, "29 03:00 CEST, 30 02:30 CEST, 31 02:30 CEST"),
             ("30 2,14 * * *", spring, "29 03:00 CEST, 29 14:30 CEST, 30 02:30 CEST"),

@@ -25,7 +25,8 @@ impl TimeSet {
 
     /// Returns the parts of `time` that the set does not cover.
     pub fn gaps_within(&self, time: Range<u64>) -> impl Iterator<Item = Range<u64>> {
-        let (mut start, end) = (time.start, time.end);
+        let mut start = time.start;
+        let end = time.end;
         let gaps = self.within(time).chain(std::iter::once(end..end));
         gaps.map(move |part| std::mem::replace(&mut start, part.end)..part.start)
             .filter(|gap| !gap.is_empty())

@@ -27,7 +27,8 @@ impl<'a> Sample<'a> {
             }
             let (value, after) = unquote(quoted)?;
             labels.push((name, value));
-            (rest, separator) = (after, ',');
+            rest = after;
+            separator = ',';
         }
         if !labels.is_empty() {
             rest = rest.strip_prefix('}')?;

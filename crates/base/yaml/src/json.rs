@@ -114,7 +114,8 @@ impl Cursor<'_> {
         self.skip_ascii(1);
         let mut entries = Vec::new();
         while !self.closes() {
-            let (place, key) = (self.place, self.string());
+            let place = self.place;
+            let key = self.string();
             let node = self.node(depth + 1)?;
             entries.push(Entry { place, key, node });
         }
@@ -128,7 +129,8 @@ impl Cursor<'_> {
 
     fn string(&mut self) -> String {
         let bytes = self.rest.as_bytes();
-        let (mut end, mut has_escapes) = (1, false);
+        let mut end = 1;
+        let mut has_escapes = false;
         while bytes[end] != b'"' {
             let is_escape = bytes[end] == b'\\';
             has_escapes |= is_escape;
@@ -152,7 +154,8 @@ mod tests {
 
     /// Returns the items, or what is wrong.
     fn items<T>(text: &str, convert: impl Fn(&Node) -> T) -> Result<Vec<T>, String> {
-        let (problems, mut items) = (Problems::new("a".as_ref()), Vec::new());
+        let problems = Problems::new("a".as_ref());
+        let mut items = Vec::new();
         parse_items(text, &problems, &mut |item| items.push(convert(item)));
         match problems.len() {
             0 => Ok(items),

@@ -308,7 +308,8 @@ impl<'de> Visitor<'de> for AnyValue {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
-        let (mut list, mut count) = (Vec::new(), 0);
+        let mut list = Vec::new();
+        let mut count = 0;
         while let Some(item) = items.next_element::<Node>()? {
             count += item.count();
             if count > MAX_VALUES {
@@ -320,7 +321,8 @@ impl<'de> Visitor<'de> for AnyValue {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value, A::Error> {
-        let (mut map, mut count) = (Vec::new(), 0);
+        let mut map = Vec::new();
+        let mut count = 0;
         while let Some(key) = entries.next_key::<Spanned<String>>()? {
             let node: Node = entries.next_value()?;
             count += node.count();

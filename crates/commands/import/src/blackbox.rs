@@ -113,7 +113,8 @@ impl ProbeModule {
                 "A host that loses only packets of {size} bytes gets a warning, and stays up."
             ));
         }
-        let (is_http, mut http) = (self.probe == Probe::Http, Vec::new());
+        let is_http = self.probe == Probe::Http;
+        let mut http = Vec::new();
         for Entry { key, node, .. } in options.entries() {
             let written = on_one_line(node);
             match key.as_str() {

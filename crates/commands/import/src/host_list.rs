@@ -63,7 +63,8 @@ impl HostList {
 /// Reads a list with nothing but an IPv4 address on each line. The longest lists are of this kind,
 /// and the search for headings, columns and other formats would take seconds.
 fn plain_addresses(bytes: &[u8]) -> Option<Vec<ListedHost>> {
-    let (mut hosts, mut seen) = (Vec::new(), HashSet::default());
+    let mut hosts = Vec::new();
+    let mut seen = HashSet::default();
     for line in str::from_utf8(bytes).ok()?.trim_ascii().lines() {
         if seen.insert(line.parse::<Ipv4Addr>().ok()?) {
             hosts.push(ListedHost { address: line.to_owned(), name: None });

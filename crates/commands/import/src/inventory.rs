@@ -54,7 +54,8 @@ fn skip(row: &Row, why: &str, secrets: &[usize], group: &mut ImportedGroup) {
 /// # Errors
 /// If the table cannot be read without guessing.
 pub fn read(text: &str, expected: Expected<'_>, group: &mut ImportedGroup) -> Result<bool, String> {
-    let (mut has_columns, mut has_headings) = (false, false);
+    let mut has_columns = false;
+    let mut has_headings = false;
     for delimiter in DELIMITERS {
         if !text.contains(char::from(delimiter)) {
             continue;
@@ -128,7 +129,8 @@ fn is_formula_error(cell: &str) -> bool {
 fn add_rows(rows: &[Row], layout: &Layout, group: &mut ImportedGroup) {
     let header = layout.header.map(|header| &rows[header]);
     let width = rows.iter().map(|row| row.cells.len()).max().unwrap_or(0);
-    let (names, secrets) = (label_names(header, width), secret_columns(header));
+    let names = label_names(header, width);
+    let secrets = secret_columns(header);
     if let Some(header) = header {
         group.note(format!("addresses are from the column {:?}", header.cell(layout.address)));
         for &column in &secrets {

@@ -208,7 +208,8 @@ mod tests {
             (format!("[{from_label}, {exporter}]"), "192.0.2.2"),
             (format!("[{from_label}]"), "192.0.2.2"),
         ] {
-            let (problems, top) = (Problems::new(Path::new("a.yml")), problem::Path::Top);
+            let problems = Problems::new(Path::new("a.yml"));
+            let top = problem::Path::Top;
             let node = yaml::parse(written.as_bytes(), &problems).unwrap();
             let added = Labels::from([("__param_module".to_owned(), "icmp".to_owned())]);
             let imported =

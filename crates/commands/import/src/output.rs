@@ -76,7 +76,8 @@ impl ImportedTarget {
     /// Returns it in YAML, without a name that is the address of one of the `hosts`.
     fn item(&self, hosts: &HashMap<String, usize>) -> String {
         let is_free = |name: &&String| !hosts.contains_key(&name.to_ascii_lowercase());
-        let (name, labels) = (self.name.as_ref().filter(is_free), &self.labels);
+        let name = self.name.as_ref().filter(is_free);
+        let labels = &self.labels;
         let address = quoted(&self.address);
         if name.is_none() && labels.is_none() && self.virtual_host.is_none() {
             return address;
@@ -150,7 +151,8 @@ impl ImportedGroup {
     /// Makes all answers within this time good, as they were before, but none after `max`.
     pub fn accept_answers_within(&mut self, timeout: Duration, max: Duration) {
         if timeout > max {
-            let (timeout, max) = (show(timeout), show(max));
+            let timeout = show(timeout);
+            let max = show(max);
             self.note(format!("not imported: timeout: {timeout}: at most {max}"));
         }
         let timeout = timeout.min(max);

@@ -53,7 +53,8 @@ pub struct RunList {
 pub fn read(path: &Path, arguments: &[String]) -> Result<RunList, Errors> {
     let (listed, skipped_hosts) = file::read(path)?;
     let listed = overlaps::resolve(arguments, listed)?;
-    let (mut addresses, mut names) = (Vec::with_capacity(listed.len()), HostNames::default());
+    let mut addresses = Vec::with_capacity(listed.len());
+    let mut names = HostNames::default();
     for ListedHost { address, name } in listed {
         if let Some(name) = name {
             names.0.insert(address.clone(), name);

@@ -135,7 +135,8 @@ impl SmokepingFile {
         } else if let Some((key, value)) = line.split_once('=')
             && let Some(section) = self.sections.last_mut()
         {
-            let (key, value) = (key.trim(), value.trim());
+            let key = key.trim();
+            let value = value.trim();
             match key {
                 "host" => {
                     let replaced = section.host.replace(value.to_owned());
@@ -169,7 +170,8 @@ impl SmokepingFile {
         let Some(section) = self.sections.last_mut() else {
             return;
         };
-        let (host, others) = (section.host.take(), mem::take(&mut section.others));
+        let host = section.host.take();
+        let others = mem::take(&mut section.others);
         if host.is_none() && others.is_empty() {
             return;
         }
@@ -204,7 +206,8 @@ impl SmokepingFile {
         let known = self.groups.iter().position(|group| group.name == name);
         let number = known.unwrap_or_else(|| {
             let mut group = ImportedGroup::new(name);
-            (group.settings, group.dscp) = (ping.settings(), ping.dscp);
+            group.settings = ping.settings();
+            group.dscp = ping.dscp;
             self.groups.push(group);
             self.groups.len() - 1
         });

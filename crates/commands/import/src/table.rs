@@ -54,7 +54,8 @@ pub fn split(text: &str, delimiter: u8) -> (Vec<Row>, Option<OpenQuote>) {
         .has_headers(false)
         .flexible(true)
         .from_reader(text.as_bytes().chain(LAST_LINE.as_bytes()));
-    let (mut rows, mut open_quote) = (Vec::<Row>::new(), None);
+    let mut rows = Vec::<Row>::new();
+    let mut open_quote = None;
     // A flexible reader of valid UTF-8 in memory cannot fail.
     for record in reader.records().flatten() {
         // The position is before the empty lines that precede the record.

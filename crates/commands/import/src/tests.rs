@@ -190,7 +190,8 @@ fn parameter_of_the_job_outlasts_a_rule_that_empties_its_label() {
     file_sd_configs: [{files: [targets.json]}]",
     );
     let imported = import_blackbox(&job.replace("[vhost], regex: (.+),", "[vhost],"), "[]");
-    let (text, fallback) = (&imported.text, "regex: '', replacement: shop.test");
+    let text = &imported.text;
+    let fallback = "regex: '', replacement: shop.test";
     assert!(text.contains("host: shop.test"), "{text}");
     assert!(text.rfind(fallback) > text.rfind("[vhost]"), "{text}");
 }

@@ -35,7 +35,8 @@ pub fn request(
     body: &str,
 ) -> io::Result<Response> {
     stream.set_read_timeout(Some(TIMEOUT))?;
-    let (host, length) = (stream.peer_addr()?, body.len());
+    let host = stream.peer_addr()?;
+    let length = body.len();
     // Version 1.0: the server closes the connection at the end, and sends no chunks.
     let request = format!(
         "{line} HTTP/1.0\r\nHost: {host}\r\nContent-Length: {length}\r\n{headers}\r\n{body}"

@@ -61,7 +61,8 @@ impl SimulatedFleet {
     /// Assigns all addresses of the fleet to a namespace, and connects monitors with it, which reach each other through it. There
     /// are no other connections.
     pub fn plug(&self, monitors: &[Namespace], fleet: &Namespace) -> anyhow::Result<()> {
-        let (prefix, is_ipv6) = (self.prefix, self.prefix.addr().is_ipv6());
+        let prefix = self.prefix;
+        let is_ipv6 = self.prefix.addr().is_ipv6();
         fleet.ip("link set lo up")?;
         for (number, monitor) in monitors.iter().enumerate() {
             self.plug_monitor(number, monitor, fleet)?;

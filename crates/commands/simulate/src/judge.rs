@@ -334,7 +334,9 @@ impl Judge {
         between: [u64; 2],
     ) -> bool {
         let by_pings = |state| self.is_true_by_pings(fleet, number, state, pings, between);
-        let (services, role, [from, until]) = (&self.services, fleet.role(number), between);
+        let services = &self.services;
+        let role = fleet.role(number);
+        let [from, until] = between;
         match held {
             State::Zombie => {
                 services.may_be_dead(number, between)
@@ -436,7 +438,8 @@ const fn span(from: u64, until: u64) -> Span {
 fn silences(fleet: &Simulation, number: u32, from: u64, until: u64) -> Vec<Span> {
     let role = fleet.role(number);
     let mut silences = Vec::new();
-    let (mut phase, mut end) = (fleet.phase(role, number, until), u64::MAX);
+    let mut phase = fleet.phase(role, number, until);
+    let mut end = u64::MAX;
     loop {
         if !phase.answers {
             silences.push(span(phase.since.max(fleet.begin), end));
@@ -444,7 +447,8 @@ fn silences(fleet: &Simulation, number: u32, from: u64, until: u64) -> Vec<Span>
         if phase.since <= from.max(fleet.begin) {
             return silences;
         }
-        (phase, end) = (fleet.phase(role, number, phase.since - 1), phase.since);
+        end = phase.since;
+        phase = fleet.phase(role, number, phase.since - 1);
     }
 }
 

@@ -78,9 +78,11 @@ impl LateHosts {
         delay: u64,
         timeout: u64,
     ) -> io::Result<Self> {
-        let (shared, waker) = (Arc::new(LateQueue::default()), Waker::new()?);
+        let shared = Arc::new(LateQueue::default());
+        let waker = Waker::new()?;
         let thread = thread::Builder::new().name("late hosts".into()).spawn({
-            let (shared, waker) = (shared.clone(), waker.clone());
+            let shared = shared.clone();
+            let waker = waker.clone();
             move || serve(&socket, probe, &reflector, [delay, timeout], &shared, &waker)
         })?;
         Ok(Self { shared, waker, thread })
@@ -110,7 +112,8 @@ fn serve(
     shared: &LateQueue,
     waker: &Waker,
 ) -> io::Result<()> {
-    let (mut inbox, mut outbox) = (Inbox::new(BATCH), Outbox::new());
+    let mut inbox = Inbox::new(BATCH);
+    let mut outbox = Outbox::new();
     // All wait equally long, so they are due in the order of their arrival.
     let mut waiting: VecDeque<LatePong> = VecDeque::new();
     let pause = Duration::from_nanos(PAUSE.min(delay.min(timeout - delay) / 16));

@@ -55,7 +55,8 @@ impl<'a> MonitorProcess<'a> {
         let mut file = File::from(memfd_create("heartprobe.yml", MemfdFlags::CLOEXEC)?);
         file.write_all(configuration.as_bytes())?;
         let mut command = namespace.command("/proc/self/exe")?;
-        let (config, storage) = (Path::new("/proc/self/fd/0"), storage.path());
+        let config = Path::new("/proc/self/fd/0");
+        let storage = storage.path();
         add_arguments(&mut command, config, Some(Path::new(&storage)));
         command
             .arg0("heartprobe")

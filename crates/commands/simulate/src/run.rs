@@ -172,7 +172,8 @@ impl<'a> RunningSimulation<'a> {
         let round = u64::from(self.simulation.hosts) * observers as u64;
         let mut begin = clock::monotonic().0 + rules.settles();
         let latest_begin = begin + START.as_nanos() as u64;
-        let (mut judge, mut backlog) = (self.judge(), Backlog::new(rules.warm_up()));
+        let mut judge = self.judge();
+        let mut backlog = Backlog::new(rules.warm_up());
         // Pings that were missed although all hosts answered.
         let mut missed_before = None;
         let [mut now, mut first, mut closed] = std::array::from_fn(|_| SimulationCounts::default());

@@ -45,7 +45,9 @@ impl Scrape {
         let hosts = fleet.hosts as usize;
         self.between = [clock::monotonic().0; 2];
         self.counts = Counts::now();
-        (self.retries, self.pending, self.busiest_prober) = (0, 0, 0.0);
+        self.retries = 0;
+        self.pending = 0;
+        self.busiest_prober = 0.0;
         self.engine.clear();
         self.states.clear();
         self.states.resize(hosts, State::Up);
@@ -74,7 +76,8 @@ impl Scrape {
         let count = sample.value as u64;
         match sample.name {
             "heartprobe_target_state" => {
-                let (host, state) = (host()?, *State::ALL.get(count as usize)?);
+                let host = host()?;
+                let state = *State::ALL.get(count as usize)?;
                 if state != State::Up {
                     self.states[host] = state;
                 }

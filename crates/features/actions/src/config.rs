@@ -54,7 +54,8 @@ pub(super) const SECTION: Section = Section {
     keys: TopKeys::NAMES,
     replaces_groups: None,
     read: |file, problems| {
-        let (top, mut names) = (file.field(problems), HashMap::new());
+        let top = file.field(problems);
+        let mut names = HashMap::new();
         let TopKeys { actions, watchdog } = TopKeys::of(&top);
         let rules = actions.list(|item| read_rule(item, file.groups, &mut names).map(Arc::new));
         Arc::new(ActionSettings { rules: rules.into(), watchdog: Watchdog::read(&watchdog) })

@@ -235,7 +235,8 @@ impl Director {
             let mut rules = rules.iter().filter(|rule| !rule.dry_run);
             rules.any(|rule| matches!(&rule.action, Action::File(file) if file.path == path))
         };
-        let (overview, mut successors) = (self.options.live.overview(), HashMap::new());
+        let overview = self.options.live.overview();
+        let mut successors = HashMap::new();
         let mut dropped = Vec::new();
         self.runners.retain_mut(|runner| {
             if !runner.is_retired && is_kept(runner) {
@@ -402,7 +403,8 @@ impl Director {
 
     /// Has each rule decide at `now`.
     fn evaluate(&mut self, live: &Live, overview: &Overview<'_>, now: Moment) {
-        let (mandate, mut has_new_start) = (self.mandate(), false);
+        let mandate = self.mandate();
+        let mut has_new_start = false;
         for runner in &mut self.runners {
             let rule = runner.rule.clone();
             let permission = Permission::new(
@@ -481,8 +483,8 @@ impl Director {
 
     /// Returns on what grounds this monitor may send anything right now.
     fn mandate(&self) -> Mandate {
-        let (term, now) =
-            (self.options.leadership.borrow().term(clock::boot_time()), clock::monotonic());
+        let term = self.options.leadership.borrow().term(clock::boot_time());
+        let now = clock::monotonic();
         let stands_in = self.leaderless.is_some_and(|since| now >= since + STAND_IN_DELAY);
         Mandate::new(term, stands_in, self.shared_orders.are_current(now))
     }

@@ -100,7 +100,8 @@ fn direct(options: ActionOptions, runtime: Handle, inbox: &mpsc::Receiver<Action
     let Some(first) = supervisor::messages(inbox).next() else {
         return;
     };
-    let (folder, known) = (options.folder.clone(), first.clone());
+    let folder = options.folder.clone();
+    let known = first.clone();
     // The disk may hang. Without a thread, the next start logs the warning.
     let _ = threads::start(move || storage::warn_of_removed(&folder, &known));
     // Without rules there are neither files nor metrics of them.

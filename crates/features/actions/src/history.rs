@@ -63,7 +63,8 @@ impl Feature for ActionHistory {
     fn start(&mut self, monitor: &MonitorHandle, _: &FeatureConfig) -> anyhow::Result<Routes> {
         let restarts = monitor.live.extensions.board();
         let record = record_restarts(restarts, self.board.clone());
-        let (storage, late) = (self.storage.clone(), std::mem::take(&mut self.saved));
+        let storage = self.storage.clone();
+        let late = std::mem::take(&mut self.saved);
         let keep = async move {
             if let Some(storage) = storage {
                 late.finish(|saved| storage.restore(saved)).await;

@@ -128,7 +128,8 @@ impl Orders {
     /// Continues at `now` with the webhook of a new configuration, which may have corrected a key or token: failed orders are
     /// tried at once, and refused starts again.
     pub fn configure(&mut self, receiver: ReceiverId, repeats_ends: bool, now: Moment) {
-        (self.receiver, self.repeats_ends) = (Some(receiver), repeats_ends);
+        self.receiver = Some(receiver);
+        self.repeats_ends = repeats_ends;
         for scheduled in self.all.values_mut() {
             if !scheduled.orders.waiting.is_empty() {
                 scheduled.due = scheduled.due.min(now);
@@ -179,7 +180,8 @@ impl Orders {
         }
         let orders = &mut scheduled.orders;
         // A new order does not inherit the backoff of an older one.
-        (scheduled.due, scheduled.attempts) = (now, 0);
+        scheduled.due = now;
+        scheduled.attempts = 0;
         scheduled.has_changed = true;
         orders.newest = event.clone();
         orders.waiting.push_back(event);
@@ -217,8 +219,10 @@ impl Orders {
                 // The start may still arrive, so an end has to follow it.
                 known.orders.waiting.truncate(1);
                 known.orders.waiting.push_back(orders.newest.clone());
-                (known.orders.newest, known.is_obsolete) = (orders.newest, true);
-                (known.owes_end, known.orders.has_failed) = (true, true);
+                known.orders.newest = orders.newest;
+                known.is_obsolete = true;
+                known.owes_end = true;
+                known.orders.has_failed = true;
             }
             return false;
         }
@@ -233,8 +237,10 @@ impl Orders {
                 .is_some_and(|at| known.owes_end || now < at + REPLICATION)
         {
             known.orders.waiting = [orders.newest.clone()].into();
-            (known.orders.newest, known.due) = (orders.newest, now);
-            (known.owes_end, known.orders.has_failed) = (true, true);
+            known.orders.newest = orders.newest;
+            known.due = now;
+            known.owes_end = true;
+            known.orders.has_failed = true;
             return false;
         }
         if orders.is_done() {
@@ -289,7 +295,8 @@ impl Orders {
         let mut due: Vec<_> = due.filter(|scheduled| scheduled.is_due(now)).collect();
         due.sort_by_key(|scheduled| scheduled.urgency());
         let capacity = format.map_or(0, MessageFormat::capacity);
-        let (mut messages, mut used) = (Vec::<Vec<_>>::new(), 0);
+        let mut messages = Vec::<Vec<_>>::new();
+        let mut used = 0;
         for scheduled in due.into_iter().filter(|due| may_start(&due.orders)) {
             let event = scheduled.next().clone();
             let size = format.map_or(1, |format| format.size(&event));
@@ -305,7 +312,8 @@ impl Orders {
                     used = size;
                 }
             }
-            (scheduled.is_running, scheduled.has_begun) = (true, true);
+            scheduled.is_running = true;
+            scheduled.has_begun = true;
             let orders = &mut scheduled.orders;
             if orders.waiting.is_empty() {
                 orders.waiting.push_back(orders.newest.clone());

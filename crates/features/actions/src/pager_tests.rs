@@ -22,7 +22,8 @@ fn play(hosts: u32, seed: u64) -> Score {
     };
     let locale = Locale { zone: TimeZone::UTC, url: String::new() };
     let mut replay = Replay::new(&week.layout.fleet(&[]), settings, locale, 0);
-    let (mut pagers, mut outages) = (Pagers::new(), week.outages.iter().peekable());
+    let mut pagers = Pagers::new();
+    let mut outages = week.outages.iter().peekable();
     for (time, extra) in week.reloads.iter().chain([&(week::END, Vec::new())]) {
         // An outage can be added once its host is in the fleet.
         while let Some(outage) = outages.next_if(|outage| outage.start < time * 1_000) {

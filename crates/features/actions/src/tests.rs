@@ -144,7 +144,8 @@ fn changed_rule_applies_although_no_verdict_changes() {
     let mut now = Moment(WAIT * MS);
     for (at_most, group, expected) in [(25, "web", 1), (75, "web", 3), (75, "db", 0)] {
         let mut changed = ActionRule::clone(&rule);
-        (changed.limits.at_most, changed.scope.groups) = (at_most, vec![group.into()]);
+        changed.limits.at_most = at_most;
+        changed.scope.groups = vec![group.into()];
         actor.runner.follow(changed.into(), now);
         for _ in 0..3 {
             now = now + MS;

@@ -116,7 +116,8 @@ async fn get_report(
 ) -> Result<Response, Problem> {
     check_group(query.group.as_deref())?;
     let period = query.period(clock::unix_millis())?;
-    let (format, group) = (query.format, query.group.clone());
+    let format = query.format;
+    let group = query.group.clone();
     let asked =
         configured(&readers)?.ask(move |database| Box::pin(report::make(database, query, period)));
     let mut report = asked.await?;

@@ -97,7 +97,8 @@ impl Archiver {
 
     /// Reads until this monitor may write. Returns in which role, and under which name.
     async fn wait_for_turn(&self, database: &Database) -> Result<(Role, String), ArchiveError> {
-        let (mut role, mut watch) = (self.role(), WriterWatch::default());
+        let mut role = self.role();
+        let mut watch = WriterWatch::default();
         loop {
             if std::mem::replace(&mut role, self.role()) != role {
                 watch = WriterWatch::default();
@@ -132,7 +133,8 @@ impl Archiver {
         database: &Database,
         cluster: &str,
     ) -> Result<(String, Duration), ArchiveError> {
-        let (live, identity) = (&self.history.live, self.history.live.identity.id());
+        let live = &self.history.live;
+        let identity = self.history.live.identity.id();
         let pause = heartbeat::beat(database, cluster, &identity, &self.settings, live).await?;
         Ok((identity, pause))
     }
@@ -145,7 +147,8 @@ impl Archiver {
         cluster: &str,
         mut identity: String,
     ) -> Result<(), ArchiveError> {
-        let (interval, leads) = (self.settings.interval(), *role == Role::Leader);
+        let interval = self.settings.interval();
+        let leads = *role == Role::Leader;
         let mut steady = Duration::ZERO;
         loop {
             sleep(interval).await;

@@ -60,7 +60,8 @@ impl Database {
         settings: &Arc<ArchiveSettings>,
         limits: Limits,
     ) -> Result<Self, ArchiveError> {
-        let (settings, limit) = (settings.clone(), limits.answer);
+        let settings = settings.clone();
+        let limit = limits.answer;
         let credentials = threads::run(move || read_credentials(&settings)).await?;
         let (servers, tls) = credentials.map_err(ArchiveError::Credentials)?;
         let connected = timeout(limit, Box::pin(servers.connect(tls))).await;

@@ -156,7 +156,8 @@ mod tests {
     /// Returns the claims of the leader and of a follower of the cluster `fra` with the identity
     /// `own`. Each row is a name, an identity, and whether it `beats`, is `quiet` or is `retired`.
     fn claims(table: &[[&str; 3]], polls: u64) -> [String; 2] {
-        let (mut watch, mut rows) = (WriterWatch::default(), Vec::new());
+        let mut watch = WriterWatch::default();
+        let mut rows = Vec::new();
         for poll in 0..polls {
             let row = |&[name, identity, state]: &[&str; 3]| ClusterRow {
                 name: name.into(),

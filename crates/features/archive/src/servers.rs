@@ -57,8 +57,10 @@ fn parse_part(url: &str, is_wanted: impl Fn(&str) -> bool) -> Result<Config, Url
 }
 
 fn list_servers(url: &str) -> Result<Vec<Server>, UrlError> {
-    let (whole, query) = (parse(url)?, parse_part(url, |key| key == "port")?);
-    let (hosts, addresses) = (whole.get_hosts(), whole.get_hostaddrs());
+    let whole = parse(url)?;
+    let query = parse_part(url, |key| key == "port")?;
+    let hosts = whole.get_hosts();
+    let addresses = whole.get_hostaddrs();
     if hosts.is_empty() || whole.get_user().is_none() {
         return Err(UrlError::Incomplete);
     }

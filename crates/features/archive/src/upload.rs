@@ -153,7 +153,8 @@ impl<'a> Upload<'a> {
         if archived != self.cursor.archived {
             *self = Self::new(database, cluster, self.settings, self.history);
         }
-        (self.cursor.archived, self.cursor.inherited) = (archived, inherited);
+        self.cursor.archived = archived;
+        self.cursor.inherited = inherited;
         // First, because a full disk needs it most.
         database.run(EXPIRE, &[cluster, &self.expiry().to_string()]).await?;
 
@@ -205,7 +206,9 @@ impl<'a> Upload<'a> {
         while Instant::now() < deadline
             && let Some(start) = self.audit.next_day(until)
         {
-            let (began, now, day) = (Instant::now(), clock::unix_millis(), start..start + DAY);
+            let began = Instant::now();
+            let now = clock::unix_millis();
+            let day = start..start + DAY;
             let mut outages = OutageUpload::default();
             let Some(coverage) = self.compare_outages(&mut outages, day.clone(), now).await? else {
                 break;
@@ -278,7 +281,8 @@ impl<'a> Upload<'a> {
 
 #[test]
 fn history_that_has_lost_a_part_does_not_correct_what_was_archived_before() {
-    let (mut cursor, mut outline) = (Cursor::default(), HistoryOutline::default());
+    let mut cursor = Cursor::default();
+    let mut outline = HistoryOutline::default();
     cursor.archived = 10;
     assert_eq!(cursor.correctable_since(false), 10);
     cursor.archived = 90;

@@ -66,10 +66,13 @@ async fn list_certificates(
     State((board, live)): State<(Arc<CertificateBoard>, Arc<Live>)>,
     Query(query): Query<CertificateQuery>,
 ) -> Response {
-    let (list, settings, shard) =
-        (board.list.load_full(), board.settings.load_full(), live.fleet.load_full());
-    let (fleet, time) = (shard.whole(), clock::unix_millis());
-    let (first, PageSize(limit)) = (query.after.0 as usize, query.limit);
+    let list = board.list.load_full();
+    let settings = board.settings.load_full();
+    let shard = live.fleet.load_full();
+    let fleet = shard.whole();
+    let time = clock::unix_millis();
+    let first = query.after.0 as usize;
+    let PageSize(limit) = query.limit;
     let reports = list.iter().skip(first).take(limit).map(|served| {
         let certificate = &served.certificate;
         let targets = served.targets_in(fleet).filter_map(|index| fleet.target(index));

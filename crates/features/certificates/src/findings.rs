@@ -48,7 +48,9 @@ fn finding(
     view: &dyn FleetView,
     time: u64,
 ) -> Finding {
-    let (fleet, certificate, kind) = (view.fleet(), &served.certificate, IncidentKind::Certificate);
+    let fleet = view.fleet();
+    let certificate = &served.certificate;
+    let kind = IncidentKind::Certificate;
     let targets: Vec<_> = served.targets_in(fleet).collect();
     let named: Vec<_> = targets.iter().filter_map(|&target| fleet.target(target)).collect();
     let severity = if urgency == Urgency::Warning { Severity::Warning } else { Severity::Critical };

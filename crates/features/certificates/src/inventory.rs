@@ -276,8 +276,8 @@ pub mod tests {
         let new = Certificate { lifetime: Some(5), ..old.clone() };
         let sees =
             |key, one: &Certificate| Arc::new(Sightings::from([(key, Some(one.clone().into()))]));
-        let (mut inventory, targets) =
-            (Inventory::default(), [1, 2].map(|key| (key, Duration::ZERO)).into());
+        let mut inventory = Inventory::default();
+        let targets = [1, 2].map(|key| (key, Duration::ZERO)).into();
         inventory.update(&targets, &[sees(1, &old), sees(2, &old)], Moment(0));
         inventory.update(&targets, &[sees(2, &old), sees(2, &new)], Moment(1));
         assert_eq!(*inventory.list(Moment(1))[0].certificate, new);

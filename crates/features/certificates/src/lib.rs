@@ -115,8 +115,9 @@ impl Extension for Hooks {
             "gauge",
             "Distinct certificates of TLS and HTTPS targets, by how soon they expire.",
         );
-        let (list, settings, time) =
-            (self.board.list.load(), self.board.settings.load(), clock::unix_millis());
+        let list = self.board.list.load();
+        let settings = self.board.settings.load();
+        let time = clock::unix_millis();
         for state in Urgency::ALL.into_iter().filter(|_| !list.is_empty()) {
             let in_state =
                 list.iter().filter(|served| settings.urgency(&served.certificate, time) == state);
@@ -126,7 +127,8 @@ impl Extension for Hooks {
     }
 
     fn findings(&self, view: &dyn FleetView, time: u64) -> Vec<Finding> {
-        let (list, settings) = (self.board.list.load(), self.board.settings.load());
+        let list = self.board.list.load();
+        let settings = self.board.settings.load();
         findings::expiring(&list, &settings, &self.incidents.settings.load(), view, time)
     }
 

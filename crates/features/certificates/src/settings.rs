@@ -169,8 +169,10 @@ mod tests {
 
     #[test]
     fn short_lived_certificate_does_not_hide_its_root() {
-        let (leaf, root) = (valid(9_000, 9_024), valid(0, 9_200));
-        let (settings, chain) = (CertificateSettings::default(), [leaf.clone(), root.clone()]);
+        let leaf = valid(9_000, 9_024);
+        let root = valid(0, 9_200);
+        let settings = CertificateSettings::default();
+        let chain = [leaf.clone(), root.clone()];
         assert_eq!(settings.most_urgent(&chain, 9_001 * 3_600_000), Some(&root));
         assert_eq!(settings.most_urgent(&chain, 9_023 * 3_600_000), Some(&leaf));
     }

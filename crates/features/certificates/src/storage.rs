@@ -39,7 +39,8 @@ struct Content {
 
 /// Reads the list of the last run.
 pub async fn read(folder: &Path) -> Reading<Vec<ServedCertificate>> {
-    let (paths, folder) = (vec![folder.join(FILE.name)], folder.to_owned());
+    let paths = vec![folder.join(FILE.name)];
+    let folder = folder.to_owned();
     Reading::start(paths, move || read_list(&folder)).await
 }
 
@@ -75,7 +76,9 @@ impl Saver {
         if is_saved && !self.log.is_failing() || Arc::strong_count(&self.log) > 1 {
             return;
         }
-        let (folder, log, owned_list) = (self.folder.clone(), self.log.clone(), list.clone());
+        let folder = self.folder.clone();
+        let log = self.log.clone();
+        let owned_list = list.clone();
         let started = threads::start(move || {
             let certificates = owned_list
                 .iter()

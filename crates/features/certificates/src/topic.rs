@@ -42,7 +42,8 @@ struct CertificateAnnouncer<'a> {
 impl Announcer for CertificateAnnouncer<'_> {
     fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
         let mut changes = Vec::from_iter(self.told.is_none().then_some(Change::Reset));
-        let (own, told) = (self.board.own.load_full(), self.told.get_or_insert_default());
+        let own = self.board.own.load_full();
+        let told = self.told.get_or_insert_default();
         if !Arc::ptr_eq(&own, &self.complete) {
             let next = tell(&own, told);
             if next.is_empty() {
@@ -113,7 +114,8 @@ mod tests {
 
     #[test]
     fn other_monitor_learns_all_sightings_and_counts_them_while_it_hears_this_one() {
-        let (own, other) = (CertificateBoard::default(), CertificateBoard::default());
+        let own = CertificateBoard::default();
+        let other = CertificateBoard::default();
         let converge = |announcer: &mut dyn Announcer, keys: Range<u64>, kinds: u64| {
             let sighting = |key| (u64::MAX - key, (key != 7).then(|| certificate(key % kinds)));
             own.own.store(Arc::new(keys.map(sighting).collect()));

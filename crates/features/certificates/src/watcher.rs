@@ -104,7 +104,8 @@ impl Watcher {
 
     fn collect(&mut self) {
         let observed = &self.live.observed;
-        let (settings, time) = (self.board.settings.load(), clock::unix_millis());
+        let settings = self.board.settings.load();
+        let time = clock::unix_millis();
         let last = self.board.own.load_full();
         let own = self.own.iter().filter_map(|watched| {
             let chain = observed.connections.chain(watched.target, watched.owner)?;

@@ -173,7 +173,8 @@ async fn list_jobs(
         query.name.as_ref().is_none_or(|name| *name == job.name || *name == job.id())
     });
     sort_by_rank(&mut jobs, |reading| reading.status.fault.is_none().into());
-    let (first, PageSize(limit)) = (query.after.0 as usize, query.limit);
+    let first = query.after.0 as usize;
+    let PageSize(limit) = query.limit;
     answer(&JobPage {
         next: (jobs.len() > first + limit).then(|| (first + limit).to_string()),
         jobs: jobs.into_iter().skip(first).take(limit).map(Into::into).collect(),

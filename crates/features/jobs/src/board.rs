@@ -122,7 +122,8 @@ impl JobBoard {
     /// Sets the jobs at `now`. One with a new rhythm is expected from now on. Reports under a plain
     /// name count for the host that the name means in this fleet.
     pub(crate) fn configure_in(&self, fleet: Option<&Fleet>, jobs: &[Arc<Job>], now: u64) {
-        let (old, mut table) = (self.table.load(), JobTable::default());
+        let old = self.table.load();
+        let mut table = JobTable::default();
         for job in jobs {
             let known = old.by_id.get(&job.id()).map(|old| old.record.clone());
             let entry = Entry { job: job.clone(), record: known.unwrap_or_default() };
@@ -156,7 +157,8 @@ impl JobBoard {
 
     /// Continues at `now` with what the last run has saved. To be called after the first [`JobBoard::configure_in`].
     pub fn restore(&self, mut saved: SavedJobs, now: u64) {
-        let (clock, stopped) = (WallClock { now, ..(self.clock)() }, saved.coverage.end());
+        let clock = WallClock { now, ..(self.clock)() };
+        let stopped = saved.coverage.end();
         let coverage = &mut saved.coverage;
         if !saved.is_same_boot {
             coverage.reboot(clock);
@@ -319,11 +321,13 @@ impl JobBoard {
 
     /// Returns the records that are not among those `seen`, by [`Job::id`], and adds them there.
     pub fn changes(&self, seen: &mut SeenRecords) -> Vec<(String, Arc<JobRecord>)> {
-        let (version, mut changes) = (self.version(), Vec::new());
+        let version = self.version();
+        let mut changes = Vec::new();
         if std::mem::replace(&mut seen.version, version) == version {
             return changes;
         }
-        let (before, clock) = (std::mem::take(&mut seen.records), (self.clock)());
+        let before = std::mem::take(&mut seen.records);
+        let clock = (self.clock)();
         let known: HashSet<_> = before.iter().map(Arc::as_ptr).collect();
         for entry in &self.table.load().jobs {
             let record = self.record(entry, clock);

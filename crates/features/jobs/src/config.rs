@@ -89,7 +89,8 @@ impl JobSettings {
     /// Returns the jobs up to the limit. The others are only counted, because there can be millions.
     pub(crate) fn jobs_and_excess(&self, fleet: &Fleet) -> (Vec<Arc<Job>>, Option<Excess>) {
         let mut excess: Option<Excess> = None;
-        let (mut jobs, mut search) = (self.jobs.clone(), TargetSearch::new(fleet));
+        let mut jobs = self.jobs.clone();
+        let mut search = TargetSearch::new(fleet);
         let mut ids: HashSet<_> = jobs.iter().map(|job| job.id()).collect();
         let configured = ids.clone();
         for (selector, job) in &self.selected {
@@ -203,7 +204,9 @@ pub(super) const SECTION: Section = Section {
 
 fn read(top: &TopKeys<'_>) -> JobSettings {
     let mut tokens = BeatTokens::new(read_secret(&top.url_secret_file).as_deref());
-    let (mut jobs, mut selected, mut ids) = (Vec::new(), Vec::new(), HashSet::new());
+    let mut jobs = Vec::new();
+    let mut selected = Vec::new();
+    let mut ids = HashSet::new();
     for (index, item) in top.jobs.items().enumerate() {
         if index == MAX_JOBS {
             item.report(format!("at most {MAX_JOBS} jobs are allowed"));
@@ -268,7 +271,8 @@ fn read_name(field: &Field<'_>) -> Option<String> {
 
 fn read_job(field: &Field<'_>, keys: &JobKeys<'_>) -> Option<Job> {
     require(&keys.name, "backup");
-    let (name, host) = (read_name(&keys.name), read_name(&keys.host));
+    let name = read_name(&keys.name);
+    let host = read_name(&keys.host);
     let zone = read_time_zone(&keys.time_zone);
     let cron = read_cron(&keys.cron, zone.clone());
     let every = keys.every.duration(&TIMES);

@@ -90,7 +90,8 @@ fn usual(origin: u64, earlier: &[i64]) -> Option<Range<u64>> {
     if earlier.len() < MIN_RUNS {
         return None;
     }
-    let (least, most) = (*earlier.iter().min()?, *earlier.iter().max()?);
+    let least = *earlier.iter().min()?;
+    let most = *earlier.iter().max()?;
     let margin = most.saturating_sub(least).saturating_add(most.max(0) / 2 + JITTER);
     Some(
         origin.saturating_add_signed(least.saturating_sub(margin))

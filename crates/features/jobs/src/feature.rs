@@ -106,7 +106,8 @@ impl Feature for Jobs {
 
     fn attach(&mut self, live: &Live, config: &FeatureConfig) -> Option<Arc<dyn Topic>> {
         self.roster = Roster::new(live.extensions.board(), live.maintenance.clone()).into();
-        let (board, now) = (&self.roster.board, clock::unix_millis());
+        let board = &self.roster.board;
+        let now = clock::unix_millis();
         self.roster.configure(config.settings.get(), Vec::new(), now);
         self.saved.poll(|saved| self.roster.restore(saved, now));
         live.extensions.add(self.roster.clone());
@@ -120,7 +121,8 @@ impl Feature for Jobs {
         let follow = self.roster.clone().follow(monitor.live.clone());
         self.tasks.spawn(supervisor::periodic("jobs", Duty::Vital, follow));
         if let Some(folder) = self.folder.clone() {
-            let (roster, late) = (self.roster.clone(), std::mem::take(&mut self.saved));
+            let roster = self.roster.clone();
+            let late = std::mem::take(&mut self.saved);
             let keep = async move {
                 late.finish(|saved| roster.restore(saved, clock::unix_millis())).await;
                 storage::keep(roster.board.clone(), folder).await;

@@ -19,7 +19,8 @@ pub(super) fn failing(board: &JobBoard, view: &dyn FleetView, time: u64) -> Vec<
     };
     let survey = board.survey(time);
     let failing = survey.faulty().filter_map(|reading| {
-        let (job, fault) = (&reading.job, reading.status.fault.as_ref()?);
+        let job = &reading.job;
+        let fault = reading.status.fault.as_ref()?;
         let hosts = job.targets(fleet);
         let target = hosts.first().and_then(|&host| fleet.target(host));
         Some(Finding {

@@ -49,7 +49,8 @@ impl JobSelector {
 
 /// Notes on the board which jobs are in maintenance at `now`.
 pub(crate) fn apply(board: &JobBoard, maintenance: &Maintenance, fleet: &Arc<Fleet>, now: u64) {
-    let (windows, hosts) = (maintenance.current(), maintenance.targets(fleet));
+    let windows = maintenance.current();
+    let hosts = maintenance.targets(fleet);
     let selectors: Vec<_> = windows
         .iter()
         .filter_map(|window| Some((JobSelector::of_window(window)?, window)))

@@ -185,7 +185,8 @@ impl JobRecord {
     pub fn expect(&mut self, schedule: &JobSchedule, now: u64) {
         let rhythm = schedule.rhythm.to_string();
         if self.rhythm != rhythm && !compat::is_same_rhythm(&self.rhythm, &rhythm) {
-            (self.since, self.stepped) = (now, None);
+            self.since = now;
+            self.stepped = None;
         }
         self.rhythm = rhythm;
     }
@@ -198,8 +199,8 @@ impl JobRecord {
     /// Moves its times by a step of the clock, if there was one.
     pub fn follow(&mut self, schedule: &JobSchedule, clock: WallClock) {
         if let Some(step) = clock.step_since(*self.boot.get_or_insert(clock.boot)) {
-            let (due, shifted) =
-                (schedule.after_step(self.due(schedule), step, clock.now), self.shifted(step));
+            let due = schedule.after_step(self.due(schedule), step, clock.now);
+            let shifted = self.shifted(step);
             *self = Self {
                 stepped: due.map(|due| ClockStep { at: shifted.newest(), due }),
                 boot: Some(clock.boot),
@@ -377,8 +378,10 @@ impl JobRecord {
                 return BeatFate::Duplicate;
             }
             Some(known) => {
-                (known.started, known.ended) = (run.started.or(known.started), run.ended);
-                (known.sent, known.has_output) = (run.sent, run.has_output);
+                known.started = run.started.or(known.started);
+                known.ended = run.ended;
+                known.sent = run.sent;
+                known.has_output = run.has_output;
                 known.is_awaited = false;
             }
             None => self.runs.push(run),

@@ -79,7 +79,9 @@ impl Roster {
         let mut inputs = self.inputs();
         // Without jobs, nothing follows the fleet any more.
         inputs.namesakes.take_if(|_| settings.is_empty());
-        (inputs.settings, inputs.fleet, inputs.windows) = (settings, None, None);
+        inputs.settings = settings;
+        inputs.fleet = None;
+        inputs.windows = None;
         inputs.set_jobs(&self.board, known, now);
         self.reloaded.notify_one();
     }
@@ -91,7 +93,8 @@ impl Roster {
         let mut known = saved.records.clone();
         known.extend(self.board.records());
         // The saved hosts keep their jobs until the fleet has been searched again.
-        (inputs.fleet, inputs.windows) = (None, None);
+        inputs.fleet = None;
+        inputs.windows = None;
         inputs.set_jobs(&self.board, known.into_iter().collect(), now);
         self.board.restore(saved, now);
         self.reloaded.notify_one();
@@ -101,7 +104,8 @@ impl Roster {
     pub fn follow_fleet(&self, fleet: Arc<Fleet>, now: u64) {
         let mut inputs = self.inputs();
         if !is_same(inputs.fleet.as_ref(), &fleet) {
-            (inputs.fleet, inputs.windows) = (Some(fleet), None);
+            inputs.fleet = Some(fleet);
+            inputs.windows = None;
             if inputs.settings.selected.is_empty() {
                 inputs.unwatched = None;
                 let settings = inputs.settings.clone();
@@ -114,7 +118,8 @@ impl Roster {
 
     /// Notes which jobs are in maintenance at `now`, if that may have changed.
     pub fn follow_maintenance(&self, now: u64) {
-        let (mut inputs, windows) = (self.inputs(), self.maintenance.current());
+        let mut inputs = self.inputs();
+        let windows = self.maintenance.current();
         if let Some(fleet) = &inputs.fleet
             && !is_same(inputs.windows.as_ref(), &windows)
         {
@@ -145,7 +150,8 @@ impl Roster {
         let mut windows = self.maintenance.follow();
         loop {
             supervisor::progress();
-            let (roster, fleet) = (self.clone(), live.whole_fleet());
+            let roster = self.clone();
+            let fleet = live.whole_fleet();
             if self.lags_behind(&fleet) {
                 let followed = threads::run(move || {
                     roster.follow_fleet(fleet, clock::unix_millis());
@@ -201,7 +207,8 @@ impl Inputs {
     }
 
     fn set_jobs(&mut self, board: &JobBoard, known: Vec<(String, Arc<JobRecord>)>, now: u64) {
-        let (settings, fleet) = (&self.settings, self.fleet.as_deref());
+        let settings = &self.settings;
+        let fleet = self.fleet.as_deref();
         let (mut jobs, excess) = fleet
             .map_or_else(|| (settings.jobs.clone(), None), |fleet| settings.jobs_and_excess(fleet));
         // The fleet before the first one has no group.

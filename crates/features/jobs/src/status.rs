@@ -98,7 +98,8 @@ impl JobStatus {
             && now >= allowed.end
             && excuses.hides_end(&allowed)
         {
-            (open, is_excused) = (rest, true);
+            open = rest;
+            is_excused = true;
         }
         let mut due = record.skip_maintenance(schedule, record.due(schedule));
         let mut deadline = due.saturating_add(grace);

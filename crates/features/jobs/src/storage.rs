@@ -253,7 +253,8 @@ impl JobFiles {
 /// Saves every change at once, until it is dropped. Reports that arrive during a save share the next one.
 pub(super) async fn keep(board: Arc<JobBoard>, folder: PathBuf) {
     let files = Arc::new(Mutex::new(JobFiles::new(&folder)));
-    let (mut tried, failures) = (Instant::now(), FailureLog::new(&MESSAGES));
+    let mut tried = Instant::now();
+    let failures = FailureLog::new(&MESSAGES);
     loop {
         let pause = if board.is_empty() { IDLE_INTERVAL } else { POLL_INTERVAL };
         let _ = timeout(pause, board.saves.until_wanted()).await;
@@ -264,7 +265,8 @@ pub(super) async fn keep(board: Arc<JobBoard>, folder: PathBuf) {
             continue;
         }
         tried = Instant::now();
-        let (owned_board, files) = (board.clone(), files.clone());
+        let owned_board = board.clone();
+        let files = files.clone();
         let write = move || {
             let mut files = files.lock().unwrap_or_else(PoisonError::into_inner);
             files.save(&owned_board, false)

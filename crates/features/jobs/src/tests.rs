@@ -31,7 +31,8 @@ struct Trial {
 
 impl Trial {
     fn new(rhythm: Rhythm) -> Self {
-        let (mut record, mut coverage) = (JobRecord::default(), ListeningCoverage::default());
+        let mut record = JobRecord::default();
+        let mut coverage = ListeningCoverage::default();
         record.since = START;
         coverage.extend(START, true);
         let schedule = JobSchedule {
@@ -56,7 +57,8 @@ impl Trial {
     }
 
     fn start(&mut self, time: u64) -> RunReport {
-        (self.run, self.sent) = (self.run + 1, START + time + 5_000);
+        self.run = self.run + 1;
+        self.sent = START + time + 5_000;
         self.report(time, None)
     }
 
@@ -67,7 +69,8 @@ impl Trial {
     }
 
     fn succeed_without_start(&mut self, time: u64) {
-        (self.run, self.sent) = (self.run + 1, START + time + 5_000);
+        self.run = self.run + 1;
+        self.sent = START + time + 5_000;
         self.report(time, Some(Outcome::SUCCESS));
     }
 
@@ -238,7 +241,8 @@ proptest! {
         for (run, (start, end, status)) in (1..).zip(&told) {
             let time = u64::from(run) * HOUR;
             for (monitor, time, outcome) in [(*start, time, None), (*end, time + MINUTE, Some(Outcome::Exit(*status)))] {
-                (monitors[monitor].run, monitors[monitor].sent) = (run, START + u64::from(run) * HOUR);
+                monitors[monitor].run = run;
+                monitors[monitor].sent = START + u64::from(run) * HOUR;
                 monitors[monitor].report(time, outcome);
             }
         }

@@ -200,7 +200,8 @@ async fn get_latency(
         if is_new && report.missing.is_none() {
             report.notices.push(NEW_ZONE.to_owned());
         }
-        (report.steps, report.availability) = (steps, availability);
+        report.steps = steps;
+        report.availability = availability;
     }
     if is_csv {
         if let Some(why) = report.missing.filter(|_| report.steps.is_empty()) {

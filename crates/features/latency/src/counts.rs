@@ -193,7 +193,8 @@ mod tests {
             fs::write(minutes, "no folder").unwrap();
             append(START + 60).unwrap_err();
             // Both kinds of record have the same checksum.
-            let (intact, mut damaged) = (folder.path().join(intact), DamagedFiles::new());
+            let intact = folder.path().join(intact);
+            let mut damaged = DamagedFiles::new();
             let written = read(&intact, KEY, TIERS[0], 0..u64::MAX, &mut damaged).unwrap();
             assert_eq!(written.len(), 2, "{}", intact.display());
         }

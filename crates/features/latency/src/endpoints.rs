@@ -36,7 +36,8 @@ pub struct PingEndpoints {
 impl PingEndpoints {
     /// Returns those of the zone with these labels, from coarse to fine, or of the label `group`.
     pub fn of_scope(live: &Live, scope: &[(&str, &str)]) -> Self {
-        let (fleet, settings) = (live.fleet.load_full(), live.incidents.settings.load_full());
+        let fleet = live.fleet.load_full();
+        let settings = live.incidents.settings.load_full();
         let targets = fleet.iter().map(|(_, target)| target);
         let targets = targets.filter(|target| fleet.class_of(target).pinged);
         if let [("group", name)] = scope {
@@ -51,7 +52,8 @@ impl PingEndpoints {
     }
 
     pub(crate) fn of_targets(fleet: &Fleet, targets: &[&Target]) -> Self {
-        let (mut addresses, mut routes) = (Vec::new(), HashMap::new());
+        let mut addresses = Vec::new();
+        let mut routes = HashMap::new();
         for target in targets {
             let Some(address) = target.address.map(|address| address.ip()) else {
                 continue;

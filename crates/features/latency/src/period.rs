@@ -184,7 +184,9 @@ impl<'a> PeriodReader<'a> {
         count: usize,
     ) -> io::Result<Vec<PeriodGraph>> {
         let tier = if self.is_coarse { HALF_DAYS } else { wanted };
-        let (folder, times, damaged) = (self.folder, &self.times, &mut self.damaged);
+        let folder = self.folder;
+        let times = &self.times;
+        let damaged = &mut self.damaged;
         let keys: Vec<_> = series.iter().map(|(series, _)| series.key()).collect();
         let mut ranked = rank(folder, &keys, tier, times.clone(), Order::Worst, damaged)?;
         rank_by_network(&mut ranked, |at| Some(series[at].1?.unreachable));
@@ -207,7 +209,8 @@ mod tests {
 
     #[test]
     fn half_days_replace_hours_that_are_gone_or_too_many() {
-        let (folder, series) = (tempfile::tempdir().unwrap(), [Series::group("web")]);
+        let folder = tempfile::tempdir().unwrap();
+        let series = [Series::group("web")];
         let store = Store::new(folder.path().into(), u64::MAX);
         let times = 3 * 86_400..73 * 86_400;
         let step = [(series[0].key(), Summary { observed: 1.0, ..Summary::default() })];
@@ -238,7 +241,8 @@ mod tests {
             ("cut", 0.0, 0.3, Some(0.3)),
         ];
         let series = groups.map(|(name, ..)| Series::group(name));
-        let (mut step, mut counted) = (Vec::new(), Vec::new());
+        let mut step = Vec::new();
+        let mut counted = Vec::new();
         for (series, (_, loss, down, unreachable)) in series.iter().zip(groups) {
             let summary = Summary { loss: Some(loss), observed: 1.0, down, ..Summary::default() };
             step.push((series.key(), summary));

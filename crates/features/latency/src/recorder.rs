@@ -102,7 +102,8 @@ impl Recording {
             return;
         }
         let fraction = (sampled as f64 / TIERS[0].step as f64).min(1.0);
-        let (rtts, counts) = (self.sampler.few_rtts(), self.sampler.counts(fraction));
+        let rtts = self.sampler.few_rtts();
+        let counts = self.sampler.counts(fraction);
         let series = self.sampler.take(fraction);
         if sampled < MIN_SAMPLED.as_secs() {
             return;

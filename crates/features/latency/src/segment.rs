@@ -179,12 +179,14 @@ impl Segment {
         let mut keys = self.keys();
         let known: HashMap<_, _> = keys.iter().copied().zip(0..).collect();
         let free: Vec<usize> = (0..keys.len()).filter(|&column| keys[column] == 0).collect();
-        let (mut left, mut row) = (free.iter().copied(), vec![[0; RECORD]; self.columns]);
+        let mut left = free.iter().copied();
+        let mut row = vec![[0; RECORD]; self.columns];
         for &(key, record) in series {
             let Some(column) = known.get(&key).copied().or_else(|| left.next()) else {
                 return Ok(false);
             };
-            (keys[column], row[column]) = (key, record.encode(key, time));
+            keys[column] = key;
+            row[column] = record.encode(key, time);
         }
         if self.columns > 2 * series.len() + 64 {
             return Ok(false);
@@ -209,9 +211,11 @@ impl Segment {
     /// Returns the readable records of a step in these ascending columns, each with its key. Columns that are near each other take one
     /// system call.
     pub fn read_columns<R: Record>(&self, time: u64, columns: &[(usize, u64)]) -> Vec<(u64, R)> {
-        let (mut found, mut records) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut records = Vec::new();
         for run in columns.chunk_by(|(one, _), (next, _)| (next - one) * RECORD <= PAGE) {
-            let (first, last) = (run[0].0, run[run.len() - 1].0);
+            let first = run[0].0;
+            let last = run[run.len() - 1].0;
             records.resize(last - first + 1, [0; RECORD]);
             let offset = self.offset(time) + (first * RECORD) as u64;
             if self.file.read_exact_at(records.as_flattened_mut(), offset).is_ok() {

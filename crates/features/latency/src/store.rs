@@ -184,9 +184,11 @@ impl Store {
     /// Removes the oldest segments. Age is measured in recorded steps, so a wrong clock removes nothing. Segments after `now` have an
     /// allowance of their own: if the clock was ahead for days, they must not displace the present.
     fn prune(&mut self, now: u64) -> io::Result<()> {
-        let (folders, mut tiers) = (self.folders(), Vec::new());
+        let folders = self.folders();
+        let mut tiers = Vec::new();
         for (folder, tier) in folders.iter().flat_map(|folder| TIERS.map(|tier| (folder, tier))) {
-            let (mut kept, mut seconds) = (Vec::new(), [0; 2]);
+            let mut kept = Vec::new();
+            let mut seconds = [0; 2];
             for name in segment::list(folder, tier)?.into_iter().rev() {
                 let seconds = &mut seconds[usize::from(name.first > now)];
                 if *seconds >= tier.days * 86_400 {

@@ -198,7 +198,8 @@ fn damage_is_a_gap_and_writing_continues() {
     record(&mut store, 0..10, series);
     let path = files(folder.path(), 0).remove(0);
     let file = fs::File::options().write(true).open(&path).unwrap();
-    let (length, row) = (file.metadata().unwrap().len(), 9 * RECORD as u64);
+    let length = file.metadata().unwrap().len();
+    let row = 9 * RECORD as u64;
     file.write_all_at(b"junk", length - 5 * row).unwrap();
     file.set_len(length - row + 5).unwrap();
     fs::write(path.with_file_name("notes.txt"), "not a segment").unwrap();
@@ -352,7 +353,8 @@ fn series_are_ranked_by_the_steps_of_all_tiers() {
         (1..=501).map(|key| (key, summary(key, minute))).collect()
     });
     let ranked = |order, minutes: u64| {
-        let (times, mut damaged) = (START..START + 60 * minutes, DamagedFiles::new());
+        let times = START..START + 60 * minutes;
+        let mut damaged = DamagedFiles::new();
         rank(folder.path(), &KEYS, TIERS[1], times, order, &mut damaged).unwrap()
     };
     let keys = |order, minutes| -> Vec<_> {

@@ -153,7 +153,8 @@ impl MeshDriver {
             }
             let has_received = self.receive(mesh);
             self.invite(mesh);
-            let (is_busy, next_tick) = (has_received || mesh.is_inviting(), mesh.next_tick());
+            let is_busy = has_received || mesh.is_inviting();
+            let next_tick = mesh.next_tick();
             drop(guard);
             supervisor::idle_until(next_tick.max(clock::monotonic()));
             if is_busy || wait(&self.sockets, waker, next_tick).is_err() {
@@ -165,8 +166,10 @@ impl MeshDriver {
     /// Follows the fleet, judges, and publishes.
     fn tick(&mut self, mesh: &mut Mesh) {
         let live = self.live.clone();
-        let (overview, board) = (live.overview(), &live.incidents);
-        let (settings, began) = (board.settings.load_full(), clock::monotonic());
+        let overview = live.overview();
+        let board = &live.incidents;
+        let settings = board.settings.load_full();
+        let began = clock::monotonic();
         let is_arranged = Arc::ptr_eq(mesh.fleet(), &overview.fleet)
             && self.arranged_with.as_ref().is_some_and(|known| Arc::ptr_eq(known, &settings));
         if !is_arranged && began >= self.next_arrangement {
@@ -180,9 +183,11 @@ impl MeshDriver {
             let period = mesh.settings().interval * PERIOD;
             let pause =
                 (ARRANGE_PAUSE * clock::monotonic().since(began)).min(6 * period.as_nanos() as u64);
-            (self.arranged_with, self.next_arrangement) = (Some(settings), began + pause);
+            self.arranged_with = Some(settings);
+            self.next_arrangement = began + pause;
         }
-        let (now, time) = (clock::monotonic(), clock::unix_millis());
+        let now = clock::monotonic();
+        let time = clock::unix_millis();
         let incidents = board.current();
         let of_incidents = incidents
             .open

@@ -135,14 +135,17 @@ impl Evidence {
             link.lost[0] = link.lost[0].saturating_add(report.lost);
             link.has_bad_port = report.has_bad_port;
             if is_slow {
-                (link.slow, link.delay) = (round, report.delay);
+                link.slow = round;
+                link.delay = report.delay;
             }
             if report.streak >= CUT {
                 if !link.is_cut(round) {
                     link.cut[0] = round;
                     link.needs_life = round.min(silent_since + u32::from(CUT) + 1);
                 }
-                (link.cut[1], link.silent_since, self.last_cut) = (round, silent_since, round);
+                link.cut[1] = round;
+                link.silent_since = silent_since;
+                self.last_cut = round;
             }
         }
         Some(())

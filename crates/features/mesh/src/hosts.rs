@@ -106,18 +106,21 @@ impl Host {
     }
 
     fn invite_soon(&mut self) {
-        (self.needs_invitation, self.idle_periods) = (true, INVITATIONS[0] - 1);
+        self.needs_invitation = true;
+        self.idle_periods = INVITATIONS[0] - 1;
     }
 
     /// Returns whether a report is newer than all before, and notes it. A hello must answer a newer invitation.
     pub fn accept(&mut self, header: &Header, is_hello: bool) -> bool {
-        let ([issued, time], now) = (self.last_report, header.time as u32);
+        let [issued, time] = self.last_report;
+        let now = header.time as u32;
         let is_later = !is_hello && now.wrapping_sub(time).cast_signed() > 0;
         let is_new = header.issued > issued || header.issued == issued && is_later;
         if is_new {
             self.last_report = [header.issued, now];
             if !is_hello {
-                (self.idle_periods, self.needs_invitation) = (0, false);
+                self.idle_periods = 0;
+                self.needs_invitation = false;
             }
         }
         is_new
@@ -152,7 +155,8 @@ impl Host {
     }
 
     pub fn note_reach(&mut self, by: HostId, round: u32) {
-        let (latest, second) = (self.last_reached, self.reached());
+        let latest = self.last_reached;
+        let second = self.reached();
         let second = match (by == self.reached_by, round >= latest) {
             (true, _) => second,
             (false, true) => {
@@ -178,7 +182,8 @@ impl Host {
         self.slow_samples += is_slow as u8;
         if self.samples == SAMPLES {
             self.has_usual_delay |= self.slow_samples <= 2;
-            (self.samples, self.slow_samples) = (0, 0);
+            self.samples = 0;
+            self.slow_samples = 0;
         }
     }
 

@@ -318,7 +318,8 @@ impl Judge {
         if suspect.ends(zones).iter().any(|end| end.iter().all(has_left)) {
             return true;
         }
-        let (mut links, mut delay) = (0.0, MeanDelay::default());
+        let mut links = 0.0;
+        let mut delay = MeanDelay::default();
         for (from, cell) in cells.iter() {
             // A cut elsewhere hides these links.
             let covers = |suspect: Suspect| suspect.side(zones, [from, cell.to]).is_some();

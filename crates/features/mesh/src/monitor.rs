@@ -131,7 +131,8 @@ impl Mesh {
         self.evidence.slow = incidents.slow;
         self.judge.renumber(&numbers, &self.evidence, &fleet);
         self.pins = self.judge.pins(&self.evidence);
-        (self.fleet, self.cursor) = (fleet, 0);
+        self.fleet = fleet;
+        self.cursor = 0;
     }
 
     fn interval(&self) -> u64 {
@@ -155,7 +156,8 @@ impl Mesh {
     pub fn tick(&mut self, tick: &Tick<'_>) -> bool {
         let round = self.round_at(tick.now);
         let is_new_period = round / PERIOD > self.evidence.round / PERIOD;
-        (self.evidence.round, self.time) = (round, tick.time);
+        self.evidence.round = round;
+        self.time = tick.time;
         self.set_liveness(tick.unwell);
         self.judge.watch(tick.watched, &self.evidence, &self.fleet);
         self.judge.next_round(&mut self.evidence);
@@ -238,7 +240,8 @@ impl Mesh {
 
     /// Returns a number that changes with the turn and the pins of a host.
     fn stamp(&self, host: HostId) -> u32 {
-        let (zones, leaf) = (&self.evidence.zones, self.evidence.hosts[host].zone);
+        let zones = &self.evidence.zones;
+        let leaf = self.evidence.hosts[host].zone;
         let pins = self.pins.iter().filter(|[from, _]| zones.contains(*from, leaf));
         pins.fold(self.turn(leaf), |stamp, [_, to]| mix(stamp ^ zones[*to].key)) as u32
     }
@@ -288,7 +291,8 @@ impl Mesh {
     /// and [`Mesh::receive`] alone would wait for each cache miss in turn.
     pub fn prefetch<'a>(&self, batch: impl Iterator<Item = &'a [u8]>) {
         let Evidence { zones, hosts, cells, .. } = &self.evidence;
-        let (mut named, mut senders) = (Vec::with_capacity(1_024), Vec::with_capacity(64));
+        let mut named = Vec::with_capacity(1_024);
+        let mut senders = Vec::with_capacity(64);
         for bytes in batch {
             senders.extend(wire::hosts_of_report(bytes).next());
             named.extend(wire::hosts_of_report(bytes));
@@ -341,7 +345,8 @@ impl Mesh {
         if !is_hello && round < host.reported + PERIOD / 2 {
             return (Received::Accepted, None);
         }
-        (host.participation, host.reported) = (Participation::Reporter, round);
+        host.participation = Participation::Reporter;
+        host.reported = round;
         if !is_hello {
             self.evidence.add(id, &report.peers, round);
             self.judge.add_arrivals(&self.evidence, id, &report.arrivals);

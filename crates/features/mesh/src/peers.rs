@@ -90,7 +90,8 @@ impl<'a> PeerChoice<'a> {
 
     /// Adds peers in the siblings of `zone`.
     fn add_level(&mut self, zone: ZoneId, slots: u64, turn: u64) {
-        let (zones, own) = (self.zones, &self.hosts[self.host]);
+        let zones = self.zones;
+        let own = &self.hosts[self.host];
         let parent = &zones[zones[zone].parent];
         let halves = if zones.members(own.zone).len() < SPLIT { 1 } else { 2 };
         let siblings = parent.children.len() as u64 - 1;
@@ -129,7 +130,8 @@ impl<'a> PeerChoice<'a> {
 
     /// Chooses the peers of all draws. Zone, ring and host of each are cache misses, so each step is taken for all draws at once.
     fn resolve(&mut self) {
-        let (zones, draws) = (self.zones, std::mem::take(&mut self.draws));
+        let zones = self.zones;
+        let draws = std::mem::take(&mut self.draws);
         black_box(draws.iter().fold(0, |all, draw| all ^ zones[draw.leaf].key));
         for draw in &draws {
             zones.prefetch(draw.leaf);

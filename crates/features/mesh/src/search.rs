@@ -78,8 +78,9 @@ pub(crate) struct Culprit {
 
 /// Returns the log-likelihood ratio of `failed` in `trials` against a `usual` rate.
 fn gain(failed: f32, trials: f32, usual: f32) -> f64 {
-    let (failed, trials, usual) =
-        (f64::from(failed), f64::from(trials.max(failed)), f64::from(usual));
+    let trials = f64::from(trials.max(failed));
+    let failed = f64::from(failed);
+    let usual = f64::from(usual);
     if failed <= trials * usual {
         return 0.0;
     }
@@ -202,7 +203,8 @@ impl<'a> Search<'a> {
             });
         }
         let least = self.thresholds.failures * if known.is_empty() { 1.0 } else { LENIENCY };
-        let (mut candidates, mut numbers) = (Vec::new(), HashMap::new());
+        let mut candidates = Vec::new();
+        let mut numbers = HashMap::new();
         for (number, failure) in (0..).zip(self.failures) {
             self.each_suspect(failure, |suspect, side| {
                 if sketch[slot(suspect)] < least {
@@ -229,7 +231,8 @@ impl<'a> Search<'a> {
                 candidate.trials = links.map(|links| links * each as f32);
             }
         }
-        (self.candidates, self.numbers) = (candidates, numbers);
+        self.candidates = candidates;
+        self.numbers = numbers;
     }
 
     /// Returns the trials between leaves, merged as far as the suspects allow.
@@ -272,7 +275,8 @@ impl<'a> Search<'a> {
     fn best(&mut self) -> Option<(usize, bool)> {
         for candidate in &mut self.candidates {
             candidate.failures.retain(|&(number, _)| self.is_open[number as usize]);
-            (candidate.failed, candidate.squares) = ([0.0; 2], [0.0; 2]);
+            candidate.failed = [0.0; 2];
+            candidate.squares = [0.0; 2];
             for &(number, side) in &candidate.failures {
                 let weight = self.failures[number as usize].weight;
                 candidate.failed[side as usize] += weight;

@@ -15,7 +15,8 @@ pub(super) fn write(text: &mut Text<'_>, board: &MeshBoard) -> io::Result<()> {
     let Some(summary) = board.summary.load_full() else {
         return Ok(());
     };
-    let (name, agents) = ("heartprobe_mesh_agents", summary.agents);
+    let name = "heartprobe_mesh_agents";
+    let agents = summary.agents;
     text.family(name, "gauge", "Hosts of the mesh, by what they contribute.");
     for (state, count) in [
         ("reporting", agents.reporting),

@@ -25,7 +25,8 @@ impl MeshSettings {
 
     /// Returns whether a target takes part.
     pub fn includes(&self, fleet: &Fleet, target: &Target) -> bool {
-        let (class, selector) = (fleet.class_of(target), self.selector.as_ref());
+        let class = fleet.class_of(target);
+        let selector = self.selector.as_ref();
         class.pinged
             && class.probe == Probe::Heartprobe
             && selector.is_none_or(|selector| selector.matches_target(fleet, target))

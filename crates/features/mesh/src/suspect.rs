@@ -164,7 +164,8 @@ pub(crate) fn merge_cells(
     for zone in suspects.flat_map(Suspect::zones) {
         classes[zone as usize] = zone;
     }
-    let (mut merged, mut places) = (Vec::new(), HashMap::new());
+    let mut merged = Vec::new();
+    let mut places = HashMap::new();
     for (ends, trials) in cells {
         let class = (ends.map(|leaf| classes[leaf as usize]), ends[0] == ends[1]);
         let at = *places.entry(class).or_insert_with(|| {

@@ -116,7 +116,8 @@ impl Zones {
         let mut zone_of_path = vec![ROOT; paths.len()];
         for depth in 0..topology.len() {
             for ((path, _), zone) in paths.iter().zip(&mut zone_of_path) {
-                let (parent, (key, value)) = (*zone, &path[depth]);
+                let parent = *zone;
+                let (key, value) = &path[depth];
                 let last = &all[all.len() - 1];
                 if last.depth <= depth || last.key != *key {
                     all.push(Zone {
@@ -160,7 +161,8 @@ impl Zones {
             if let Some(address) = address.filter(|_| hosts[host].hash != hash) {
                 hosts[host] = Host::new(address.ip(), leaf);
             }
-            (hosts[host].zone, is_member[host as usize]) = (leaf, true);
+            hosts[host].zone = leaf;
+            is_member[host as usize] = true;
             let mut zone = leaf;
             for _ in 0..=self.topology.len() {
                 extend(&mut self.all[zone as usize].members, at);
@@ -188,7 +190,8 @@ impl Zones {
     /// Returns the smallest zone with both leaves.
     pub fn common(&self, mut one: ZoneId, mut other: ZoneId) -> ZoneId {
         while one != other {
-            (one, other) = (self[one].parent, self[other].parent);
+            one = self[one].parent;
+            other = self[other].parent;
         }
         one
     }
@@ -207,7 +210,8 @@ impl Zones {
 
     /// Returns the hosts of a leaf once round the ring, beginning after a hash.
     pub fn ring_after(&self, leaf: ZoneId, hash: u32) -> impl Iterator<Item = HostId> {
-        let (hosts, hashes) = (self.members(leaf), self.hashes(leaf));
+        let hosts = self.members(leaf);
+        let hashes = self.hashes(leaf);
         let next = hashes.partition_point(|&other| other <= hash);
         (next..hosts.len()).chain(0..next).map(|at| hosts[at])
     }
@@ -219,7 +223,8 @@ impl Zones {
         seed: u64,
         accepts: impl Fn(HostId) -> bool,
     ) -> Option<HostId> {
-        let (hosts, hashes) = (self.members(leaf), self.hashes(leaf));
+        let hosts = self.members(leaf);
+        let hashes = self.hashes(leaf);
         let first = if hashes.len() > CHOICES {
             hashes.partition_point(|&other| other <= seed as u32)
         } else {

@@ -68,7 +68,8 @@ pub(super) fn count_by<'a>(
     ranked: &[(f64, &'a Incident)],
     label: &str,
 ) -> impl Fn(&str) -> usize + use<'a> {
-    let (mut counts, mut is_certain) = (HashMap::<&str, usize>::new(), true);
+    let mut counts = HashMap::<&str, usize>::new();
+    let mut is_certain = true;
     let mut add = |value: &'a str| *counts.entry(value).or_default() += 1;
     for &(_, incident) in ranked {
         if label == "group" {

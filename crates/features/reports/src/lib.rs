@@ -76,10 +76,14 @@ async fn get_report(
 ) -> Result<Response, Problem> {
     let now = clock::unix_millis();
     let period = query.period(now).map_err(Problem::bad_request)?;
-    let (time, format, limit, group) =
-        (period.time.clone(), query.format, query.row_limit(), query.group.clone());
-    let (label, by) = (query.label.clone(), query.by.clone());
-    let (window, live) = (time.clone(), shared.web.exporter.live.clone());
+    let time = period.time.clone();
+    let format = query.format;
+    let limit = query.row_limit();
+    let group = query.group.clone();
+    let label = query.label.clone();
+    let by = query.by.clone();
+    let window = time.clone();
+    let live = shared.web.exporter.live.clone();
     let found = incidents::find(&shared, Some(time.start), usize::MAX, move |incident| {
         costs::is_outage_in(incident, &window) || network::is_degradation_in(incident, &window)
     })

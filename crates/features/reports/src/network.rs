@@ -255,10 +255,13 @@ mod tests {
             let headline =
                 Headline::draft(IncidentKind::Loss, IncidentScope::Other, Severity::Warning, 0, 0);
             let mut incident = Incident::new(headline);
-            (incident.headline.id, incident.is_of_requests) = (id.to_owned(), is_of_requests);
+            incident.headline.id = id.to_owned();
+            incident.is_of_requests = is_of_requests;
             Arc::new(incident)
         });
-        let (fleet, query, scopes) = (Fleet::default(), ReportQuery::default(), BTreeMap::new());
+        let fleet = Fleet::default();
+        let query = ReportQuery::default();
+        let scopes = BTreeMap::new();
         let listed = list_incidents(&incidents, &fleet, &query, &scopes, &(0..1), &mut Vec::new());
         assert_eq!(listed.len(), 2);
         assert_eq!(request_ids(&listed), ["requests"]);

@@ -66,7 +66,8 @@ impl ReportQuery {
 
     /// Returns a function that says whether the report depends on a label.
     pub fn label_filter(&self) -> impl Fn(&str) -> bool + use<> {
-        let (by, selector) = (self.by.clone(), self.label.clone());
+        let by = self.by.clone();
+        let selector = self.label.clone();
         move |name| {
             by.as_deref() == Some(name)
                 || selector.as_ref().is_some_and(|matchers| matchers.uses_label(name))
@@ -75,7 +76,8 @@ impl ReportQuery {
 
     /// Returns whether it selects a target with today's labels.
     pub fn selects(&self, fleet: &Fleet, target: &Target) -> bool {
-        let (group, label) = (self.group.as_deref(), self.label.as_ref());
+        let group = self.group.as_deref();
+        let label = self.label.as_ref();
         group.is_none_or(|group| *fleet.group_of(target).name == *group)
             && label.is_none_or(|label| label.matches_target(fleet, target))
     }

@@ -37,8 +37,8 @@ impl FleetReport {
         let by_name = |name: fn(&ScopeQuality) -> Option<String>| -> HashMap<_, _> {
             scopes.iter().filter_map(|one| Some((name(one)?, one.clone()))).collect()
         };
-        let (of_zones, of_groups) =
-            (by_name(|one| one.zone.clone()), by_name(|one| one.group.clone()));
+        let of_zones = by_name(|one| one.zone.clone());
+        let of_groups = by_name(|one| one.group.clone());
         let zones = self.zones.into_iter();
         let groups = self.groups.into_iter();
         std::iter::once(HEAD.map(str::to_owned))

@@ -71,7 +71,8 @@ impl<'a> Scopes<'a> {
         if let Some(label) = query.label.as_ref().filter(|label| label.check().is_ok()) {
             label.restart();
         }
-        let (past, mut previous) = (std::mem::take(&mut self.found), None);
+        let past = std::mem::take(&mut self.found);
+        let mut previous = None;
         // Hosts that had no zone then may have had one under an earlier `topology`.
         let lacked_zones = past.iter().any(|(scope, coverage)| {
             scope[0].0 == "group" && coverage.has_selected && coverage.is_expected

@@ -164,7 +164,8 @@ pub(super) fn make(
 ) -> io::Result<(FleetReport, impl Iterator<Item = TargetAvailability> + Send + use<>)> {
     let snapshot = live.snapshot();
     let settings = live.incidents.settings.load_full();
-    let (is_named, levels) = (query.label_filter(), settings.topology.clone());
+    let is_named = query.label_filter();
+    let levels = settings.topology.clone();
     let is_needed = move |name: &str| is_named(name) || levels.iter().any(|level| level == name);
     let service = query.service.as_deref();
     let history =
@@ -289,7 +290,8 @@ fn describe_gaps(history: &FleetHistory, Period { time, zone, .. }: &Period) -> 
             calendar::format(gap.end, zone, "%F %T %Z")
         )
     };
-    let (observed, length) = (history.observed().length_within(time), time.end - time.start);
+    let observed = history.observed().length_within(time);
+    let length = time.end - time.start;
     Some(format!(
         "this monitor observed {} of {}; it has no record {}{more}",
         rounded(observed),

@@ -236,7 +236,8 @@ impl Agent {
 
     /// Announces a planned restart to the monitors, because the agent is being stopped for an upgrade or a reboot.
     async fn announce_restart(&mut self) {
-        let (silence, host_health) = (self.restart_time, self.host_health);
+        let silence = self.restart_time;
+        let host_health = self.host_health;
         if silence.is_zero() {
             return;
         }
@@ -323,7 +324,8 @@ impl Agent {
             return;
         }
         // In this order, a delay between the two readings makes the beat look older.
-        let (arrived, monotonic) = (clock::boot_time(), clock::monotonic());
+        let arrived = clock::boot_time();
+        let monotonic = clock::monotonic();
         let mut services = self.services.iter_mut().enumerate();
         let found = services.find_map(|(index, service)| {
             let age = service.sequence.age(message, monotonic);
@@ -332,7 +334,8 @@ impl Agent {
         let Some((index, answer, age)) = found else {
             return;
         };
-        let (service, now) = (&self.services[index].name, Instant::now());
+        let service = &self.services[index].name;
+        let now = Instant::now();
         for monitor in monitors {
             monitor.record_answer(service, answer, arrived - age, now);
             if let BeatAnswer::Acked(_) = answer {
@@ -410,7 +413,8 @@ impl Agent {
             let slack = service.configure(&wanted, self.started + config.restart_time);
             checks.spawn(schedule::run(wanted, index + 1, slack, results.clone()));
         }
-        (self.checks, self.reports) = (checks, reports);
+        self.checks = checks;
+        self.reports = reports;
 
         let mut before = std::mem::take(&mut self.monitors);
         let monitors = config.monitors.into_iter().map(|name| {

@@ -82,7 +82,8 @@ impl Check {
 
     /// Runs it once, for at most `limit`.
     pub async fn examine(&self, limit: Duration) -> CheckResult {
-        let (deadline, output) = (Deadline::after(limit), &mut CheckOutput::default());
+        let deadline = Deadline::after(limit);
+        let output = &mut CheckOutput::default();
         let outcome = match self {
             Self::Systemd(check) => deadline.for_checker("systemd", check.run()).await,
             Self::PidFile(check) => deadline.for_checker("the file system", check.run()).await,

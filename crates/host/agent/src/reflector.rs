@@ -149,7 +149,8 @@ impl SocketReflector {
         let mesh = MeshPinger::new(pinger, policy)?;
         let stamp = StampReflector::new(stamp_sockets)?;
         let thread = std::thread::Builder::new().name("reflector".into()).spawn({
-            let (shared, waker) = (shared.clone(), waker.clone());
+            let shared = shared.clone();
+            let waker = waker.clone();
             move || {
                 privileges::drop_capabilities();
                 serve(&sockets, witnesses, mesh, stamp, &shared, &waker)
@@ -184,7 +185,8 @@ fn serve(
     shared: &Shared,
     waker: &Waker,
 ) -> io::Result<()> {
-    let (mut inbox, mut outbox) = (Inbox::with_room(BATCH), Outbox::new());
+    let mut inbox = Inbox::with_room(BATCH);
+    let mut outbox = Outbox::new();
     while !shared.stop.load(Relaxed) {
         let ends = witnesses.iter().filter_map(Witness::next_end).chain(mesh.next_round());
         let idle = clock::monotonic() + IDLE;

@@ -75,7 +75,8 @@ fn memory_used(meminfo: &str) -> Option<u16> {
         let line = meminfo.lines().find_map(|line| line.strip_prefix(name))?;
         line.split_ascii_whitespace().next()?.parse::<u64>().ok()
     };
-    let (total, available) = (field("MemTotal:")?, field("MemAvailable:")?);
+    let total = field("MemTotal:")?;
+    let available = field("MemAvailable:")?;
     share(total.checked_sub(available)?, total)
 }
 

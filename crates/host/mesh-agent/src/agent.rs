@@ -234,7 +234,8 @@ impl MeshAgent {
                     self.next_number = self.next_number.wrapping_add(1);
                     Peer::new(address, self.next_number, session.route)
                 });
-                (peer.route, peer.zone) = (session.route, session.assignment.zone);
+                peer.route = session.route;
+                peer.zone = session.assignment.zone;
                 self.peers.push(peer);
             }
         }

@@ -184,11 +184,13 @@ impl Automaton {
     fn build(nfa: NFA) -> Option<Self> {
         let config = DFA::config().cache_capacity(MAX_MEMORY).minimum_cache_clear_count(Some(0));
         let dfa = DFA::builder().configure(config).build_from_nfa(nfa).ok()?;
-        let (mut cache, classes) = (dfa.create_cache(), dfa.byte_classes());
+        let mut cache = dfa.create_cache();
+        let classes = dfa.byte_classes();
         let anywhere = start::Config::new().anchored(Anchored::No);
         let first = dfa.start_state(&mut cache, &anywhere).ok()?;
         let width = classes.alphabet_len();
-        let (mut states, mut rows) = (vec![first], HashMap::from([(first, 0)]));
+        let mut states = vec![first];
+        let mut rows = HashMap::from([(first, 0)]);
         let mut transitions = Vec::new();
         while let Some(&state) = states.get(transitions.len() / width) {
             for unit in classes.representatives(..) {
@@ -260,7 +262,8 @@ mod tests {
             body in "[abcä€😀1 \n]{0,8}",
             size in 1..5_usize,
         ) {
-            let (pattern, mut search) = (BodyPattern::new(text).unwrap(), BodySearch::default());
+            let pattern = BodyPattern::new(text).unwrap();
+            let mut search = BodySearch::default();
             body.as_bytes().chunks(size).for_each(|part| pattern.advance(&mut search, part));
             let expected = regex::Regex::new(&from_go(text)).unwrap().is_match(&body);
             prop_assert_eq!(pattern.has_matched(&search), expected);

@@ -154,7 +154,8 @@ mod tests {
             writes in vec((0..500_usize, 0..3_u8), 0..4),
         ) {
             let old = ChunkedVec::from(items.clone());
-            let (mut new, mut expected) = (old.clone(), items.clone());
+            let mut new = old.clone();
+            let mut expected = items.clone();
             for &(at, item) in &writes {
                 new.set(at, item);
                 expected.resize(expected.len().max(at + 1), 0);

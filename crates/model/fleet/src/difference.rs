@@ -31,7 +31,8 @@ pub fn difference(old: &Fleet, new: &Fleet) -> Vec<FleetChange> {
     let mut steps = Vec::new();
     for target in targets {
         let is_its = |&(of, _): &(TargetIndex, ServiceIndex)| of == target;
-        let (before, after) = (place(old, target), place(new, target));
+        let before = place(old, target);
+        let after = place(new, target);
         match (before, after) {
             (None, Some(_)) => steps.push(FleetChange::Add(target)),
             (Some(_), None) => steps.push(FleetChange::Remove(target)),
@@ -61,7 +62,8 @@ fn changed_services<'a>(
     let services = old.services.len().max(new.services.len()) as u32;
     let services = (0..services).map(ServiceIndex);
     services.filter_map(move |index| {
-        let (before, after) = (service(old, index), service(new, index));
+        let before = service(old, index);
+        let after = service(new, index);
         let (known, ..) = after.as_ref().or(before.as_ref())?;
         (before != after).then_some((known.target, index))
     })
@@ -93,7 +95,8 @@ mod tests {
             old in proptest::collection::vec((0..3_u8, proptest::option::of(0..2_u16)), 0..40),
             new in proptest::collection::vec((0..3_u8, proptest::option::of(0..2_u16)), 0..40),
         ) {
-            let (old, new) = (fleet(&old), fleet(&new));
+            let old = fleet(&old);
+            let new = fleet(&new);
             let mut targets: Vec<_> = old.targets.iter().cloned().collect();
             targets.resize(targets.len().max(new.targets.len()), None);
             for step in difference(&old, &new) {

@@ -181,7 +181,8 @@ impl Fleet {
         let may_be_renamed = |target: &Target| {
             target.origin == Origin::Listed && self.class_of(target).services.is_empty()
         };
-        let (mut seen, mut namesakes) = (foldhash::HashSet::default(), Vec::new());
+        let mut seen = foldhash::HashSet::default();
+        let mut namesakes = Vec::new();
         for (_, target) in numbers.repeated().into_iter().filter_map(entry) {
             let identity = self.identity(target);
             if !seen.insert(identity) {

@@ -47,7 +47,8 @@ impl Fleet {
         class: ClassIndex,
         state: &dyn Fn(TargetIndex) -> ParentState,
     ) -> Option<TargetIndex> {
-        let (levels, mut first) = (levels.checked_sub(1)?, None);
+        let levels = levels.checked_sub(1)?;
+        let mut first = None;
         for &parent in self.parents(class) {
             let parent = parent?;
             first.get_or_insert(match state(parent) {
@@ -116,7 +117,8 @@ impl Fleet {
                     None => "is ignored: no target can be its own parent, be it through others",
                 };
                 problems.entry(parent.clone()).or_insert_with(|| {
-                    let (of, TargetId { group, target }) = (self.id_of(target), parent);
+                    let of = self.id_of(target);
+                    let TargetId { group, target } = parent;
                     format!(
                         "{}/{}: its parent {group}{}{target} {what}",
                         of.group,
@@ -142,7 +144,8 @@ where
     T: Copy + Eq + Hash,
     P: IntoIterator<Item = T>,
 {
-    let (mut next, mut seen) = (vec![child], HashSet::new());
+    let mut next = vec![child];
+    let mut seen = HashSet::new();
     while let Some(below) = next.pop() {
         for parent in parents(below) {
             if parent == child {

@@ -111,7 +111,8 @@ impl Fleet {
     pub fn take_part(self: Arc<Self>, share: Arc<TargetShare>, adopted: &mut Vec<Adopted>) -> Self {
         // Readers must not wait for the index that is created here.
         self.create_index();
-        let (mut is_own, mut extra) = (vec![false; self.targets.len()], Vec::new());
+        let mut is_own = vec![false; self.targets.len()];
+        let mut extra = Vec::new();
         let groups = self.digest(|number, target| {
             let key = self.key_of(target);
             is_own[number.get()] = share.has(key);

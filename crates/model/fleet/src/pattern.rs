@@ -127,7 +127,8 @@ impl Pattern {
                 state = known;
                 continue;
             }
-            let (from, before) = (sizes.get(&state).copied(), cache.memory_usage());
+            let from = sizes.get(&state).copied();
+            let before = cache.memory_usage();
             state = self.dfa.next_state(cache, state, byte).ok()?;
             match cache.memory_usage().checked_sub(before) {
                 // The cache was full, and has forgotten its states.
@@ -225,7 +226,8 @@ mod tests {
         patterns: usize,
         values: impl Iterator<Item = String>,
     ) -> Result<usize, TooCostly> {
-        let (pattern, mut progress) = (Pattern::new(text, patterns).unwrap(), Progress::default());
+        let pattern = Pattern::new(text, patterns).unwrap();
+        let mut progress = Progress::default();
         let matching = values.filter(|value| pattern.matches(value, &mut progress) == Some(true));
         let count = matching.count();
         pattern.check(&progress).map(|()| count)
@@ -268,7 +270,8 @@ mod tests {
             values in prop::collection::vec("[abÄä \n]{0,4}", 8),
         ) {
             let regex = Regex::new(&format!("^(?s:{})$", from_go(&text))).unwrap();
-            let (pattern, mut progress) = (Pattern::new(&text, 1).unwrap(), Progress::default());
+            let pattern = Pattern::new(&text, 1).unwrap();
+            let mut progress = Progress::default();
             for value in values {
                 prop_assert_eq!(pattern.matches(&value, &mut progress), Some(regex.is_match(&value)), "{:?}", value);
             }

@@ -118,7 +118,8 @@ impl RelabelRule {
             RelabelAction::DropEqual => return of(&self.target_label) != source,
             RelabelAction::Replace => {
                 if let Some(groups) = regex.captures(&source) {
-                    let (mut name, mut value) = (String::new(), String::new());
+                    let mut name = String::new();
+                    let mut value = String::new();
                     groups.expand(&self.target_label, &mut name);
                     groups.expand(&self.replacement, &mut value);
                     if is_label_name(&name) {

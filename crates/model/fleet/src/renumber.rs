@@ -73,7 +73,8 @@ fn place_targets(
                 alike.find(|&number| old.targets[number].as_ref().is_some_and(is_known))
             });
         if let Some(number) = number {
-            (is_kept[number], next) = (true, number + 1);
+            is_kept[number] = true;
+            next = number + 1;
             if old.targets[number].as_ref() != Some(&target) {
                 placed[number] = Some(target);
             }
@@ -244,7 +245,8 @@ mod tests {
     fn remaining_target_keeps_its_number() {
         let old = fleet(&[("a", 5, &[1, 2, 3]), ("b", 1, &[1, 9])]);
         let new = renumber(fleet(&[("c", 5, &[1]), ("b", 2, &[9]), ("a", 5, &[4, 3, 1])]), &old);
-        let (before, after) = (numbers(&old), numbers(&new));
+        let before = numbers(&old);
+        let after = numbers(&new);
         for who in [("a", "192.0.2.1"), ("a", "192.0.2.3"), ("b", "192.0.2.9")] {
             let who = (who.0.to_string(), who.1.to_string());
             assert_eq!(before[&who].0, after[&who].0, "{who:?}");
@@ -297,7 +299,8 @@ mod tests {
             old in proptest::collection::btree_set(any::<u8>(), 0..40),
             new in proptest::collection::btree_set(any::<u8>(), 0..40),
         ) {
-            let (old, new): (Vec<u8>, Vec<u8>) = (old.into_iter().collect(), new.into_iter().collect());
+            let old: Vec<u8> = old.into_iter().collect();
+            let new: Vec<u8> = new.into_iter().collect();
             let before = fleet(&[("a", 5, &old), ("b", 1, &[7])]);
             let wanted = fleet(&[("b", 3, &[7]), ("a", 9, &new)]);
             let expected: HashMap<_, u64> =

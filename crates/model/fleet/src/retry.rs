@@ -221,7 +221,8 @@ mod tests {
         assert_eq!(class.retry_plan(0.5).count, 0);
         // One in 58 days at 1 %.
         assert_eq!((365.0 / class.false_deaths_a_year(0.01)) as u32, 58);
-        (class.retries, class.policy.dead_after) = (true, 13);
+        class.retries = true;
+        class.policy.dead_after = 13;
         assert_eq!(class.retry_plan(0.0).count, 0);
     }
 

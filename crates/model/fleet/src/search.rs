@@ -72,7 +72,8 @@ impl<'a> TargetSearch<'a> {
         &mut self,
         labels: impl IntoIterator<Item = (&'b String, &'b String)>,
     ) -> TargetSet {
-        let (fleet, mut found) = (self.fleet, None::<TargetSet>);
+        let fleet = self.fleet;
+        let mut found = None::<TargetSet>;
         for (name, value) in labels {
             // Only patterns can fail.
             let Ok(having) = self.having(name, &MatchedValue::Text(value.clone())) else {
@@ -151,7 +152,8 @@ impl<'a> TargetSearch<'a> {
             column.sort_unstable();
             column
         });
-        let (mut found, mut progress) = (Vec::new(), Progress::default());
+        let mut found = Vec::new();
+        let mut progress = Progress::default();
         for prefix in prefixes {
             let mut rest =
                 &column[column.partition_point(|(value, _)| value.as_bytes() < prefix)..];
@@ -214,7 +216,8 @@ mod tests {
 
     #[test]
     fn stored_empty_value_does_not_select_hosts_without_the_label() {
-        let (fleet, labels) = (fleet(), HashMap::from([("rack".to_owned(), String::new())]));
+        let fleet = fleet();
+        let labels = HashMap::from([("rack".to_owned(), String::new())]);
         assert!(TargetSearch::new(&fleet).with_labels(&labels).is_empty());
     }
 

@@ -165,7 +165,8 @@ impl Fleet {
         let key = |service: &Service| (service.target, service.identity[1]);
         self.services.clear();
         self.services.resize_with(old.services.len(), || None);
-        let (mut fresh, mut next) = (Vec::new(), ServiceIndex(0));
+        let mut fresh = Vec::new();
+        let mut next = ServiceIndex(0);
         for service in services {
             // Most services follow each other as before.
             let is_same = |known: &Service| key(known) == key(&service);
@@ -261,7 +262,8 @@ pub(super) struct HostLookup {
 
 impl HostLookup {
     pub(super) fn of(fleet: &Fleet) -> Self {
-        let (mut names, mut addresses) = (HashMap::new(), HashMap::new());
+        let mut names = HashMap::new();
+        let mut addresses = HashMap::new();
         let mut by_dns = HashMap::new();
         // If a host has several targets, the choice does not depend on their numbers.
         let rank = |index: TargetIndex| {

@@ -76,7 +76,8 @@ impl FromIterator<u32> for TargetSet {
     fn from_iter<I: IntoIterator<Item = u32>>(targets: I) -> Self {
         let mut set = Self::default();
         for target in targets {
-            let (position, bit) = (target / u32::BITS, 1 << (target % u32::BITS));
+            let position = target / u32::BITS;
+            let bit = 1 << (target % u32::BITS);
             match set.words.last_mut() {
                 Some((last, bits)) if *last == position => *bits |= bit,
                 _ => set.words.push((position, bit)),

@@ -84,7 +84,8 @@ impl SharedNames {
         [host, service]: [u64; 2],
         key: impl Fn() -> u64,
     ) -> Option<(Claim, u64)> {
-        let (targets, key) = (self.names.get(&host)?.targets.get(&service)?, key());
+        let targets = self.names.get(&host)?.targets.get(&service)?;
+        let key = key();
         let claim = match **targets {
             [_] => Claim::Sole,
             [first, ..] if first == key => Claim::First,
@@ -116,7 +117,8 @@ impl SharedNames {
         sets: &AddressSets,
     ) -> bool {
         self.dns_names.iter().any(|(name, targets)| {
-            let (found, all) = (resolve(name), sets.get(&*name.to_ascii_lowercase()));
+            let found = resolve(name);
+            let all = sets.get(&*name.to_ascii_lowercase());
             targets.iter().any(|used| {
                 let probed = found.and_then(|found| found.of(used.family));
                 probed.or(used.probed) != used.probed || all != used.all.as_ref()
@@ -216,7 +218,8 @@ impl Fleet {
             let is_listed = target.origin == Origin::Listed;
             Some((is_listed, &self.group_of(target).name, target.label().to_string()))
         });
-        let (mut hosts, mut seen) = (Vec::new(), HashSet::default());
+        let mut hosts = Vec::new();
+        let mut seen = HashSet::default();
         for &index in &*targets {
             let own = self.target(index).map(|target| self.locations(target)).unwrap_or_default();
             let is_comparable = !own.is_empty() && !seen.is_empty();

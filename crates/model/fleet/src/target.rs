@@ -164,7 +164,8 @@ impl Label<'_> {
         match self {
             Self::Written(name) => read(name),
             Self::Ip(IpAddr::V4(ip)) => {
-                let (mut text, mut end) = ([b'.'; 16], 0);
+                let mut text = [b'.'; 16];
+                let mut end = 0;
                 for octet in ip.octets() {
                     let digits = [octet / 100, octet / 10 % 10, octet % 10];
                     for digit in &digits[usize::from(octet < 100) + usize::from(octet < 10)..] {

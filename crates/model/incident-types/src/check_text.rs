@@ -8,7 +8,8 @@ impl Incident {
     /// Returns the reason if it takes the place of the cause, which says only that the incident's
     /// one service is dead.
     pub(crate) fn check_as_cause(&self) -> Option<String> {
-        let (check, headline) = (self.known_check()?, &self.headline);
+        let check = self.known_check()?;
+        let headline = &self.headline;
         (headline.kind == IncidentKind::Service && headline.is_single() && self.names_check(check))
             .then(|| self.reasons(check))
     }

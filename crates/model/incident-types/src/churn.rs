@@ -12,12 +12,14 @@ pub fn fleets() -> impl Iterator<Item = Arc<Fleet>> {
     let mut fleet = Fleet::of_group("web", vec![None; 100]);
     iter::repeat_with(move || {
         if random.random_bool(0.02) {
-            let (group, target) = ("web".into(), fleet.classes.len().to_string().into());
+            let group = "web".into();
+            let target = fleet.classes.len().to_string().into();
             let parents = [TargetId { group, target }].into();
             fleet.classes.push(Class { parents, ..Class::default() });
         }
         for _ in 0..2 {
-            let (host, rack) = (random.random_range(0..100_u8), random.random_range(0..16_u8));
+            let host = random.random_range(0..100_u8);
+            let rack = random.random_range(0..16_u8);
             let labels = [("site", rack / 4), ("rack", rack), ("id", host)];
             let labels = labels.map(|(name, value)| (name.into(), value.to_string().into()));
             fleet.labels.push(LabelSet::from(labels));

@@ -30,7 +30,8 @@ impl<'de> Deserialize<'de> for Headline {
             headline.cause_before_tally = without_tally(&headline.cause, &headline.tally);
         }
         if headline.facts.are_missing {
-            let (cause, is_of_group) = (headline.lasting_cause(), headline.short_group().is_some());
+            let cause = headline.lasting_cause();
+            let is_of_group = headline.short_group().is_some();
             headline.facts = facts(headline.kind, cause, &headline.tally, is_of_group);
         }
         Ok(headline)
@@ -118,10 +119,11 @@ pub fn times(kind: IncidentKind, sentence: &str, mut known: [Option<u64>; 2]) ->
     }
     let words: Vec<_> = sentence.split(' ').collect();
     let found = words.windows(3).filter_map(|words| {
-        let (before, clock) = (words[0], words[1]);
+        let before = words[0];
+        let clock = words[1];
         let (_, minute) = clock.split_once(':').filter(|_| clock.len() == 5)?;
-        let (minute, zone) =
-            (minute.parse::<u64>().ok()?, words[2].trim_end_matches([',', ';', ')']));
+        let minute = minute.parse::<u64>().ok()?;
+        let zone = words[2].trim_end_matches([',', ';', ')']);
         let has_date = before.parse::<Date>().is_ok();
         if !has_date && !["since", "from", "at", "to", "by"].contains(&before) {
             return None;
@@ -164,7 +166,8 @@ impl Headline {
             && let Some(kind) = IncidentKind::from_name(kind)
             && !Release::V0_2.knows(kind)
         {
-            (self.kind, self.scope) = (kind, IncidentScope::of_finding(kind, id.to_owned()));
+            self.kind = kind;
+            self.scope = IncidentScope::of_finding(kind, id.to_owned());
         }
     }
 }

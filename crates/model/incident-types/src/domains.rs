@@ -140,7 +140,8 @@ impl Domains {
     /// Returns each domain of some hosts with their number in it, in ascending order.
     #[doc(hidden)]
     pub fn tally<'a>(&self, runs: impl Iterator<Item = CohortRun<'a>>) -> Vec<(Domain, u32)> {
-        let (mut counts, mut found) = (vec![0; self.all.len()], Vec::new());
+        let mut counts = vec![0; self.all.len()];
+        let mut found = Vec::new();
         for (domains, hosts) in runs.filter(|run| run.1 > 0) {
             for &domain in domains {
                 if counts[domain] == 0 {
@@ -283,7 +284,8 @@ impl Domains {
     /// Returns a test for whether a host is in a scope.
     #[doc(hidden)]
     pub fn scope_filter(&self, scope: &IncidentScope) -> impl Fn(TargetIndex) -> bool {
-        let (is_unbounded, extent) = (scope.is_unbounded(), self.extent(scope));
+        let is_unbounded = scope.is_unbounded();
+        let extent = self.extent(scope);
         move |host| is_unbounded || self.contains(&extent, host)
     }
 

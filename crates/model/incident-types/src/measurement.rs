@@ -95,7 +95,8 @@ impl Measurement {
                 format!("{subject}: round trips {verb} {now} ms instead of the usual {usual} ms")
             }
             Self::Mtu { passes, wanted } => {
-                let (verb, passing) = (tense(["loses", "lost"]), tense(["arrive", "arrived"]));
+                let verb = tense(["loses", "lost"]);
+                let passing = tense(["arrive", "arrived"]);
                 format!(
                     "{subject} {verb} packets of {wanted} bytes (packets of up to {passes} bytes {passing})"
                 )

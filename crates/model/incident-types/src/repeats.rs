@@ -29,17 +29,20 @@ impl Incident {
         let headline = &self.headline;
         let bound = if headline.is_single() { "" } else { "up to " };
         if let Some(crashes) = &self.crash_loop {
-            let (count, time) = (number(crashes.failures), length(crashes.millis));
+            let count = number(crashes.failures);
+            let time = length(crashes.millis);
             let service = &crashes.service;
             return Some(format!("{service} failed {bound}{count} times in {time}"));
         }
         if let Some(outages) = &self.flap_outages {
-            let (count, time) = (number(outages.count), length(outages.millis));
+            let count = number(outages.count);
+            let time = length(outages.millis);
             let services = names(outages.services.iter().cloned(), NAMED_SERVICES);
             let lead = if services.is_empty() { "" } else { " of " };
             return Some(format!("{bound}{count} outages{lead}{services} in {time}"));
         }
-        let (count, time) = (self.repeats, length(self.repeated.saturating_sub(headline.since)));
+        let count = self.repeats;
+        let time = length(self.repeated.saturating_sub(headline.since));
         (count > 0).then(|| match (headline.pattern, &headline.service) {
             (Pattern::Restarts, Some(service)) => {
                 format!("{} restarted {service} in {time}", hosts(count))

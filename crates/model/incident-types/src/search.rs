@@ -222,7 +222,8 @@ impl<'a> Search<'a> {
     /// Scores some hosts; `None` if they are too few, or no worse than the rest.
     fn candidate(&self, domains: [Domain; 2], [bad, size]: [u32; 2]) -> Option<Candidate> {
         let imagined = if 2 * bad >= size { IMAGINED_HOSTS } else { 0 };
-        let (all_bad, all) = (self.bad.len() as u32, self.hosts + imagined);
+        let all_bad = self.bad.len() as u32;
+        let all = self.hosts + imagined;
         let is_worse = u64::from(bad) * u64::from(all) > u64::from(all_bad) * u64::from(size);
         (bad >= MIN_BAD && is_worse).then(|| {
             let gain = likelihood(bad, size) + likelihood(all_bad - bad, all - size)
@@ -309,7 +310,8 @@ impl<'a> Search<'a> {
             let runs = self.explained.iter().flatten().copied();
             self.domains.overlaps_among(anchor, runs)
         });
-        let (sizes, explained) = (self.domains.overlaps(anchor), &self.explained_pairs[&anchor]);
+        let sizes = self.domains.overlaps(anchor);
+        let explained = &self.explained_pairs[&anchor];
         others
             .into_iter()
             .filter_map(|(other, bad)| {
@@ -376,8 +378,8 @@ impl<'a> Search<'a> {
     fn take(&mut self, candidate: Candidate) -> Option<FailedScope> {
         let inside = self.bad.iter().filter(|(_, of_host)| candidate.contains(of_host));
         let mut hosts: Vec<_> = inside.map(|entry| entry.0).collect();
-        let (others, other_bad) =
-            (self.hosts.saturating_sub(candidate.size), self.bad.len() - hosts.len());
+        let others = self.hosts.saturating_sub(candidate.size);
+        let other_bad = self.bad.len() - hosts.len();
         let mut above: BTreeMap<_, usize> = BTreeMap::new();
         for parent in hosts.iter().flat_map(|&host| self.domains.ancestors(host)) {
             *above.entry(parent).or_default() += 1;

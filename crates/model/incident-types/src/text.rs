@@ -73,7 +73,8 @@ impl Locale {
     pub fn describe(&self, incident: &mut Incident, detail: &str, now: u64) {
         let has_dates = needs_dates(incident, now);
         let headline = &incident.headline;
-        let (scope, since) = (headline.subject(), self.start(headline, has_dates));
+        let scope = headline.subject();
+        let since = self.start(headline, has_dates);
         let repeats = incident.repeats_clause();
         let mut tally = None;
         let mut summary = match (&headline.scope, incident.recovered, &repeats) {
@@ -162,7 +163,8 @@ impl Locale {
         } else {
             "most".to_owned()
         };
-        let (peak, end) = (number(incident.peak), self.time(end, has_dates));
+        let peak = number(incident.peak);
+        let end = self.time(end, has_dates);
         Some(format!("{recovered} of the {peak} affected hosts had recovered by {end}"))
     }
 
@@ -171,8 +173,8 @@ impl Locale {
         if has_relapsed(incident) {
             return "again after a full recovery".to_owned();
         }
-        let (since, is_noticed) =
-            (self.start(&incident.headline, has_dates), incident.onset == Some(Timing::Noticed));
+        let since = self.start(&incident.headline, has_dates);
+        let is_noticed = incident.onset == Some(Timing::Noticed);
         let start = match incident.measurement {
             _ if is_noticed => format!("noticed at {since}"),
             Some(_) if is_recovering(incident) => format!("starting at {since}"),
@@ -218,7 +220,8 @@ impl Locale {
         if let Some(owner) = owner.filter(|_| has_total) {
             let is_exact = is_as_paged || headline.down == headline.total;
             let bound = if is_exact { "" } else { "at least " };
-            let (down, total) = (number(headline.down), hosts(headline.total));
+            let down = number(headline.down);
+            let total = hosts(headline.total);
             let state = state(incident, &format!("{bound}{down} of {total}"));
             let part = number(count.max(headline.count));
             return (format!("{subject}: {state} {time}{INCLUDING}{part} {owner}{cause}"), None);
@@ -339,7 +342,8 @@ pub fn lacks_date(incident: &Incident, now: u64) -> bool {
 /// punctuation before it.
 fn current_cause(incident: &Incident, count: u32) -> String {
     let headline = &incident.headline;
-    let (facts, label) = (&headline.facts, headline.lasting_cause());
+    let facts = &headline.facts;
+    let label = headline.lasting_cause();
     // Its first hosts no longer stand for an outage that has shrunk, or grown to most of its scope.
     let is_outdated =
         count < headline.count || count >= 2 * headline.count && 2 * count > headline.total;

@@ -152,7 +152,8 @@ impl LossFinder {
         for (domain, tally) in &mut tallies.all {
             tally.is_known = known.contains(scope(*domain));
         }
-        let (trends, choices) = (&self.trends, (domains.all.len() as f64).ln());
+        let trends = &self.trends;
+        let choices = (domains.all.len() as f64).ln();
         let candidate = |&(domain, ref tally): &(Domain, Tally)| {
             let steady = || tally.steady(domain, trends.get(scope(domain))?, threshold);
             if tally.is_known {
@@ -168,7 +169,8 @@ impl LossFinder {
                 .or_else(|| steady().filter(|found| found.gain > choices + STEADY_PENALTY))
         };
         let mut choice = ScopeChoice { domains, known: &known, members: BTreeMap::new() };
-        let (mut found, mut samples) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut samples = Vec::new();
         if !self.hosts.is_empty() || tallies.all.iter().any(|tally| candidate(tally).is_some()) {
             let losing: BTreeMap<_, _> = losing.iter().copied().collect();
             let mut done: BTreeSet<_> = excluded.iter().copied().collect();

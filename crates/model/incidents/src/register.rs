@@ -171,8 +171,8 @@ impl Register {
                 candidates.iter().map(|&host| (hash(host), false, host)).collect();
             hosts.sort_unstable();
             // Most entries match no candidate, and this filter spares them the search.
-            let (mut has_prefix, prefix) =
-                (vec![false; 1 << 16], |hash: u64| (hash >> 48) as usize);
+            let mut has_prefix = vec![false; 1 << 16];
+            let prefix = |hash: u64| (hash >> 48) as usize;
             for &(hash, ..) in &hosts {
                 has_prefix[prefix(hash)] = true;
             }
@@ -202,7 +202,8 @@ impl Register {
                     has_answered: entry.has_answered,
                 });
                 // The match may be a second target for the machine, and the first one may return.
-                (entry.marks, entry.left) = (Marks::default(), clock.as_secs() as u32);
+                entry.marks = Marks::default();
+                entry.left = clock.as_secs() as u32;
                 is_renamed
             });
             *candidates = hosts.iter().filter(|slot| !slot.1).map(|slot| slot.2).collect();

@@ -82,7 +82,8 @@ impl AddAssign for Availability {
         self.unobserved += other.unobserved;
         self.outages += other.outages;
         if other.longest > self.longest {
-            (self.longest, self.cause) = (other.longest, other.cause);
+            self.longest = other.longest;
+            self.cause = other.cause;
         }
     }
 }
@@ -172,7 +173,9 @@ impl StateTimeline {
         }
         self.pass_gaps(gaps);
         self.pass(change.from, change.at);
-        (self.state, self.cause, self.lapse) = (change.to, change.cause, None);
+        self.state = change.to;
+        self.cause = change.cause;
+        self.lapse = None;
     }
 
     /// Marks the last change as the start of a lapse, which is downtime if lapses add up.
@@ -248,7 +251,8 @@ impl StateTimeline {
                 return;
             }
             self.pass(Some(State::Pending), gap.start);
-            (self.state, self.at) = (Some(State::Pending), self.at.max(gap.end));
+            self.state = Some(State::Pending);
+            self.at = self.at.max(gap.end);
             self.gaps += 1;
         }
     }
@@ -305,7 +309,8 @@ impl StateTimeline {
                 // The target was up between the gaps.
                 self.recover();
             }
-            (self.state, self.at) = (Some(State::Pending), self.at.max(last.end));
+            self.state = Some(State::Pending);
+            self.at = self.at.max(last.end);
         }
     }
 

@@ -140,7 +140,9 @@ impl RttBaseline {
         };
         // A target that is just recovering must not adopt the level that it has left.
         if self.slow_for > ADOPTED && is_high {
-            (self.usual, self.evidence, self.slow_for) = (self.high, 0, 0);
+            self.usual = self.high;
+            self.evidence = 0;
+            self.slow_for = 0;
         }
         self
     }
@@ -195,7 +197,8 @@ impl RttBaseline {
 
     /// Packs the baseline into one word; 0 if nothing was learnt.
     pub fn to_bits(self) -> u64 {
-        let ([a, b], [c, d]) = (self.usual.to_le_bytes(), self.high.to_le_bytes());
+        let [a, b] = self.usual.to_le_bytes();
+        let [c, d] = self.high.to_le_bytes();
         u64::from_le_bytes([a, b, c, d, self.seq, self.learnt, self.evidence, self.slow_for])
     }
 

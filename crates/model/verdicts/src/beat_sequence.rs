@@ -96,7 +96,8 @@ impl BeatSequence {
     /// monitor that knows the host by its address still sees the same sender.
     #[must_use]
     pub fn after(mut self, before: &Self) -> Self {
-        (self.beat.epoch, self.beat.seq) = (before.beat.epoch, before.beat.seq);
+        self.beat.epoch = before.beat.epoch;
+        self.beat.seq = before.beat.seq;
         self.ahead = before.ahead;
         self
     }
@@ -133,7 +134,8 @@ impl BeatSequence {
     }
 
     fn start_over(&mut self) {
-        (self.beat.epoch, self.beat.seq) = (self.beat.epoch.wrapping_add(1).max(1), 0);
+        self.beat.epoch = self.beat.epoch.wrapping_add(1).max(1);
+        self.beat.seq = 0;
     }
 
     /// Advances the time in future beats past `latest`. Monitors store that time in steps of 2^8 ns, modulo 2^56.

@@ -180,7 +180,8 @@ fn dead_services(words: &str) -> Option<Cause> {
 
 fn failed_probe(words: &str) -> Option<FailedProbe> {
     let mut parts = words.splitn(2, "; the last redirect led to ");
-    let (words, redirected_to) = (parts.next()?, parts.next().map(Arc::from));
+    let words = parts.next()?;
+    let redirected_to = parts.next().map(Arc::from);
     let failure = match words.strip_prefix("HTTP status ") {
         Some(status) => Failure::Status(status.parse().ok()?),
         None => {
@@ -191,8 +192,10 @@ fn failed_probe(words: &str) -> Option<FailedProbe> {
 }
 
 fn path_end(words: &str) -> Option<PathEnd> {
-    let (mut routers, hops) = (addresses(words), numbers::<usize>(words));
-    let (router, next) = (routers.next()?, routers.next());
+    let mut routers = addresses(words);
+    let hops = numbers::<usize>(words);
+    let router = routers.next()?;
+    let next = routers.next();
     Some(if words.starts_with("no router") {
         PathEnd::Start(router)
     } else if words.starts_with("the path ends after") {

@@ -189,7 +189,8 @@ impl MassFailures {
     /// Moves a host that has joined or left the fleet, or changed within it. `None` is no location.
     pub fn relocate(&mut self, host: TargetIndex, [from, to]: [Option<Location>; 2], reach: Reach) {
         let stopped = self.stopped.remove(&host);
-        let (counted, absent) = ((reach, stopped), (Reach::New, None));
+        let counted = (reach, stopped);
+        let absent = (Reach::New, None);
         if let Some(location) = from {
             self.replace(&location, [counted, absent]);
         }
@@ -308,7 +309,8 @@ impl MassFailures {
 
 /// Removes the items at these ascending indexes.
 fn remove_all<T>(items: &mut Vec<T>, indexes: &[usize]) {
-    let (mut indexes, mut seen) = (indexes.iter().peekable(), 0);
+    let mut indexes = indexes.iter().peekable();
+    let mut seen = 0;
     items.retain(|_| {
         seen += 1;
         indexes.next_if(|&&index| index < seen).is_none()

@@ -90,7 +90,8 @@ impl MtuSearch {
                 self.known.map_or(Phase::Small, |known| self.between(known, known + 1))
             }
             (Phase::AtLimit, false) if self.known.take().is_some() => {
-                (self.passes, self.fails) = (SMALL, self.wanted);
+                self.passes = SMALL;
+                self.fails = self.wanted;
                 Phase::Small
             }
             (Phase::Small | Phase::AtLimit, false) => return Some(MtuResult::Unknown),
@@ -103,7 +104,8 @@ impl MtuSearch {
     }
 
     fn between(&mut self, passes: u16, fails: u16) -> Phase {
-        (self.passes, self.fails) = (passes, fails);
+        self.passes = passes;
+        self.fails = fails;
         if passes + 1 == fails { Phase::AboveLimit } else { Phase::Bisect }
     }
 }

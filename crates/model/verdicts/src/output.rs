@@ -9,7 +9,8 @@ const ESCAPE: char = '\u{1b}';
 /// Returns output as lines of text, without escape sequences and control characters.
 pub fn plain_text(bytes: &[u8]) -> String {
     let decoded = String::from_utf8_lossy(bytes);
-    let (mut chars, mut text) = (decoded.chars().peekable(), String::new());
+    let mut chars = decoded.chars().peekable();
+    let mut text = String::new();
     while let Some(next) = chars.next() {
         match next {
             ESCAPE => skip_sequence(&mut chars),

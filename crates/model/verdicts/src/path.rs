@@ -86,9 +86,12 @@ pub fn worst(paths: &[PathHistory]) -> Option<(usize, f64)> {
         share(a.lost(), a.known()).total_cmp(&share(b.lost(), b.known()))
     })?;
     let sum = |count: fn(PathHistory) -> u32| paths.iter().map(|&path| count(path)).sum::<u32>();
-    let (lost, known) = (path.lost(), path.known());
-    let (all_lost, all_known) = (sum(PathHistory::lost), sum(PathHistory::known));
-    let (others_lost, others_known) = (all_lost - lost, all_known - known);
+    let lost = path.lost();
+    let known = path.known();
+    let all_lost = sum(PathHistory::lost);
+    let all_known = sum(PathHistory::known);
+    let others_lost = all_lost - lost;
+    let others_known = all_known - known;
     if others_known < MIN_OUTCOMES {
         return None;
     }

@@ -244,7 +244,8 @@ mod tests {
     /// it took.
     fn sweep(reply: impl Fn(usize, u64) -> Option<HopReply>) -> (Routers, SweepEnd, u64) {
         const ROUND_TRIP: u64 = 20_000_000;
-        let (mut sweep, mut now) = (Sweep::default(), 0);
+        let mut sweep = Sweep::default();
+        let mut now = 0;
         loop {
             if let Some((routers, end)) = sweep.result() {
                 return (routers.clone(), end, now);

@@ -83,7 +83,9 @@ impl WitnessReports {
     /// Begins a round with a unique number, after ping `seq` was sent. `witnesses` hosts are asked, and must report by `end`.
     pub const fn ask(&mut self, round: u32, seq: u32, witnesses: u8, end: Moment) {
         self.asked = MissedSince { seq, missed: 0 };
-        (self.round, self.open, self.end) = (round, witnesses, end);
+        self.round = round;
+        self.open = witnesses;
+        self.end = end;
     }
 
     /// Processes a witness's report for `round`. `name` returns the witness's name.

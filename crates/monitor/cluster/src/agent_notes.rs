@@ -82,7 +82,8 @@ impl Announcer for NoteFeed<'_> {
     fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
         let next = || {
             let restarts = self.take_restarts(RESTARTS_PER_MESSAGE).into_iter();
-            let (mut check_failures, mut restarting) = (Vec::new(), Vec::new());
+            let mut check_failures = Vec::new();
+            let mut restarting = Vec::new();
             for (key, failure) in self.take_failures(FAILURES_PER_MESSAGE) {
                 let timeout = failure.as_ref().and_then(|known| known.restart_timeout);
                 restarting.extend(timeout.map(|timeout| (key, timeout.as_millis() as u64)));

@@ -116,7 +116,8 @@ impl Agreement {
         patience: Moment,
     ) -> Vec<u32> {
         let is_resharded = self.share != share;
-        (self.share, self.patience) = (share, patience);
+        self.share = share;
+        self.patience = patience;
         let before = std::mem::replace(&mut self.keys, keys.into());
         let numbers = self.keys.numbers().map(|number| (self.keys[number], number));
         self.numbers = numbers.filter(|&(key, _)| key != NOBODY).collect();
@@ -127,7 +128,8 @@ impl Agreement {
         let mut gone = Vec::new();
         let cut_off = before.numbers().filter(|&number| !self.keys.has(number));
         for number in self.keys.numbers().chain(cut_off) {
-            let (old, new) = (before.get(number), self.keys.get(number));
+            let old = before.get(number);
+            let new = self.keys.get(number);
             if old == new {
                 continue;
             }

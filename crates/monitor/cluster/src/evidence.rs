@@ -66,7 +66,8 @@ struct Carried {
 impl EvidenceBoard {
     /// Adds or withdraws evidence of this monitor.
     pub fn set(&self, evidence: Evidence, key: u64, applies: bool) {
-        let (mut known, entry) = (self.known(), (evidence, key));
+        let mut known = self.known();
+        let entry = (evidence, key);
         let has_changed = if applies { known.own.insert(entry) } else { known.own.remove(&entry) };
         if has_changed {
             for unsent in known.unsent.values_mut() {
@@ -90,7 +91,8 @@ impl EvidenceBoard {
 
     /// Returns the keys for which a peer has [`Evidence::NameMatched`], some of them repeatedly.
     pub fn matched_names(&self) -> Vec<u64> {
-        let (known, last) = (self.known(), (Evidence::NameMatched, u64::MAX));
+        let known = self.known();
+        let last = (Evidence::NameMatched, u64::MAX);
         let matched = known.peers.values().flat_map(|set| set.range(..=last));
         matched.map(|&(_, key)| key).collect()
     }
@@ -160,7 +162,8 @@ impl Topic for EvidenceBoard {
         let Some(carried) = message.carried::<Carried>() else {
             return Ok(false);
         };
-        let (mut known, evidence) = (self.known(), carried.evidence);
+        let mut known = self.known();
+        let evidence = carried.evidence;
         known.has_new_names |= evidence == Evidence::NameMatched && carried.evidence_applies;
         let set = known.peers.entry(message.from).or_default();
         for key in carried.evidence_keys {
@@ -176,7 +179,8 @@ impl Topic for EvidenceBoard {
 
 #[test]
 fn evidence_is_sent_in_portions_withdrawn_and_repeated_on_a_new_stream() {
-    let (sender, receiver) = (EvidenceBoard::default(), EvidenceBoard::default());
+    let sender = EvidenceBoard::default();
+    let receiver = EvidenceBoard::default();
     let deliver = |stream: &mut dyn Announcer| {
         for message in stream.news(&Maintenance::default()) {
             let message = TopicMessage::parse(1, &message).unwrap();

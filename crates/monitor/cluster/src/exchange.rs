@@ -148,7 +148,8 @@ impl Cluster {
         let fleet = Some(Arc::new(fleet));
         self.members.send_modify(|members| {
             let own = &mut Arc::make_mut(members)[self.own];
-            (own.fleet, own.warm_up) = (fleet, warm_up);
+            own.fleet = fleet;
+            own.warm_up = warm_up;
         });
     }
 
@@ -226,7 +227,8 @@ impl VoteExchange {
             let members = Arc::make_mut(members);
             update(&mut members[member]);
             let heard = members.iter().filter(|member| member.is_heard()).count();
-            let (majority, own) = (heard > members.len() / 2, &mut members[self.membership.own]);
+            let majority = heard > members.len() / 2;
+            let own = &mut members[self.membership.own];
             if mem::replace(&mut own.hears_majority, majority) != majority {
                 self.news.iter().for_each(Notify::notify_one);
             }
@@ -292,7 +294,8 @@ impl VoteExchange {
     async fn use_stream(&self, to: usize, stream: &mut dyn PeerStream) -> anyhow::Result<()> {
         self.broadcast().connect(to);
         let mut keys = self.membership.keys.subscribe();
-        let (mut announced, mut maintenance) = (None, AnnouncedMaintenance::default());
+        let mut announced = None;
+        let mut maintenance = AnnouncedMaintenance::default();
         let mut announcers: Vec<_> = self.topics.iter().map(|topic| topic.announcer(to)).collect();
         while keys.borrow_and_update()[0] == stream.key() {
             let own = self.members.borrow()[self.membership.own].clone();
@@ -403,7 +406,8 @@ impl VoteExchange {
         stream: &mut dyn PeerStream,
         is_last: impl Fn() -> bool,
     ) -> anyhow::Result<Infallible> {
-        let (key, mut has_warned) = (stream.key(), false);
+        let key = stream.key();
+        let mut has_warned = false;
         loop {
             let since = Instant::now();
             let message =

@@ -241,7 +241,8 @@ impl Announcer for FaultAnnouncer<'_> {
     fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
         let now = clock::monotonic();
         // Faults without a subject come first, so they always fit.
-        let (mut faults, mut size) = (self.faults.own(now), 0);
+        let mut faults = self.faults.own(now);
+        let mut size = 0;
         faults.retain(|fault| {
             size += serde_json::to_vec(fault).map_or(0, |json| json.len());
             size <= MAX_CARRIED
@@ -249,7 +250,8 @@ impl Announcer for FaultAnnouncer<'_> {
         if self.sent == faults && (faults.is_empty() || now < self.next_repeat) {
             return Vec::new();
         }
-        (self.sent, self.next_repeat) = (faults.clone(), now + REPEAT);
+        self.sent = faults.clone();
+        self.next_repeat = now + REPEAT;
         vec![carry(maintenance, &Carried { faults })]
     }
 }
@@ -303,7 +305,8 @@ mod tests {
 
     #[test]
     fn fault_of_a_peer_counts_until_it_is_withdrawn_or_expires() {
-        let (sender, receiver) = (Faults::default(), Faults::default());
+        let sender = Faults::default();
+        let receiver = Faults::default();
         let mut announcer = sender.announcer(0);
         let mut exchange = || {
             for message in announcer.news(&Maintenance::default()) {
@@ -320,9 +323,11 @@ mod tests {
 
     #[test]
     fn faults_of_many_groups_fit_a_message_and_displace_no_other() {
-        let (sender, receiver) = (Faults::default(), Faults::default());
+        let sender = Faults::default();
+        let receiver = Faults::default();
         let groups = (0..1000).map(|group| {
-            let (id, title) = (group.to_string(), format!("group {group}"));
+            let id = group.to_string();
+            let title = format!("group {group}");
             (FaultSubject { id, title }, "\"".repeat(MAX_TEXT))
         });
         sender.set_each(FaultSource::Discovery, groups.collect());

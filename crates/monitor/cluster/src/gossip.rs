@@ -179,7 +179,8 @@ impl Gossip {
         self.postpone_after_pause(now);
         let (&number, rest) = message.split_first_chunk().ok_or(Dropped::Malformed)?;
         let (&echo, rest) = rest.split_first_chunk().ok_or(Dropped::Malformed)?;
-        let (number, echo) = (u64::from_be_bytes(number), u64::from_be_bytes(echo));
+        let number = u64::from_be_bytes(number);
+        let echo = u64::from_be_bytes(echo);
         let header = postcard::take_from_bytes::<Header<Run>>(rest);
         let (mut header, rest) = header.map_err(|_| Dropped::Malformed)?;
         let sender = header.src;
@@ -296,7 +297,8 @@ impl Gossip {
             return;
         }
         if self.sent.tested(echo, from) {
-            (peer.address, peer.since) = (Some(from), sender.since);
+            peer.address = Some(from);
+            peer.since = sender.since;
         } else {
             self.test_address(sender.name, from, now);
         }
@@ -366,7 +368,8 @@ impl Gossip {
                 State::Down => Presence::Missing,
             };
             if run.since > peer.since && run.address != NOWHERE {
-                (peer.address, peer.since) = (Some(run.address), run.since);
+                peer.address = Some(run.address);
+                peer.since = run.since;
             }
         }
         while let Some((to, message)) = self.runtime.to_send() {

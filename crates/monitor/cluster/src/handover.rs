@@ -79,7 +79,8 @@ impl Handover {
         now: Moment,
     ) -> bool {
         if members != self.members {
-            (self.members, self.since) = (members, now);
+            self.members = members;
+            self.since = now;
         }
         let before = &self.share.by;
         let is_settled = now.since(self.since) >= SETTLED;

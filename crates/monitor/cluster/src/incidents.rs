@@ -67,7 +67,8 @@ struct AnnouncedIncidents {
 impl AnnouncedIncidents {
     /// Returns the messages that are due.
     fn news(&mut self, board: &IncidentBoard, maintenance: &Maintenance) -> Vec<Vec<u8>> {
-        let (announcements, current) = (board.announcements(), board.current());
+        let announcements = board.announcements();
+        let current = board.current();
         let mut waiting = Vec::new();
         if self.repeated.is_none_or(|at| at.elapsed() >= REPEAT) {
             self.repeated = Some(Instant::now());
@@ -151,13 +152,16 @@ mod tests {
 
     #[test]
     fn incident_is_announced_once_in_a_message_that_older_monitors_accept() {
-        let (own, other) = (IncidentBoard::default(), IncidentBoard::default());
+        let own = IncidentBoard::default();
+        let other = IncidentBoard::default();
         own.publish(vec![incident("a").into()], Vec::new());
-        let (mut told, decisions) = (AnnouncedIncidents::default(), Maintenance::default());
+        let mut told = AnnouncedIncidents::default();
+        let decisions = Maintenance::default();
         let news = told.news(&own, &decisions);
         assert!(told.news(&own, &decisions).is_empty());
 
-        let (message, now) = (TopicMessage::parse(0, &news[0]).unwrap(), clock::monotonic());
+        let message = TopicMessage::parse(0, &news[0]).unwrap();
+        let now = clock::monotonic();
         Topic::hear(&other, &message).unwrap();
         assert_eq!(other.peers(now), [incident("a").headline]);
         let as_hold = maintenance::hear(&message.fields.unwrap(), &decisions, SystemTime::now());
@@ -167,7 +171,8 @@ mod tests {
 
     #[test]
     fn unannounced_hosts_fit_into_a_message_and_expire() {
-        let (keys, other) = ([u64::MAX; MAX_UNANNOUNCED], IncidentBoard::default());
+        let keys = [u64::MAX; MAX_UNANNOUNCED];
+        let other = IncidentBoard::default();
         let message = carry(&Maintenance::default(), &Content::Unannounced(&keys));
         assert!(message.len() <= Ballot::MOST_BYTES);
         Topic::hear(&other, &TopicMessage::parse(0, &message).unwrap()).unwrap();
@@ -178,7 +183,8 @@ mod tests {
 
     #[test]
     fn monitor_that_was_away_gets_each_ended_incident_once() {
-        let (own, other) = (IncidentBoard::default(), IncidentBoard::default());
+        let own = IncidentBoard::default();
+        let other = IncidentBoard::default();
         let ended = (1..=BACKLOG_STEP as u64 + 5).map(|time| {
             let mut incident = incident(&time.to_string());
             incident.headline.ended = Some(time);
@@ -186,7 +192,8 @@ mod tests {
         });
         let ended: Vec<_> = ended.collect();
         own.publish(Vec::new(), ended.clone());
-        let (mut told, decisions) = (AnnouncedIncidents::default(), Maintenance::default());
+        let mut told = AnnouncedIncidents::default();
+        let decisions = Maintenance::default();
         for expected in [BACKLOG_STEP, 5, 0] {
             let news = told.news(&own, &decisions);
             assert_eq!(news.len(), expected);

@@ -108,7 +108,8 @@ impl Isolation {
         if !is_new && now < self.next_scan {
             return Vec::new();
         }
-        (self.next_scan, self.has_doubts) = (now + SCAN_INTERVAL, false);
+        self.next_scan = now + SCAN_INTERVAL;
+        self.has_doubts = false;
         // A further isolation prolongs no doubt, so a flapping link cannot hide a death.
         let keeps_doubts = !(is_new && contact == Contact::Isolated);
         if !keeps_doubts {

@@ -117,7 +117,8 @@ async fn elect_by_gossip(
     let mut able_since = None;
     loop {
         supervisor::progress();
-        let (members_now, now) = (members.borrow_and_update().clone(), clock::boot_time());
+        let members_now = members.borrow_and_update().clone();
+        let now = clock::boot_time();
         let leader = elect(&members_now, &names);
         able_since = (able(&members_now).contains(own)).then(|| able_since.unwrap_or(now));
         // Monitors that recover together would each lead until they hear of the others.

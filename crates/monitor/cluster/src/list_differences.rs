@@ -63,7 +63,8 @@ impl Difference {
         } else if ours != self.ours {
             self.missed.get_or_insert((now, now)).1 = now;
         }
-        (self.ours, self.theirs) = (ours, theirs);
+        self.ours = ours;
+        self.theirs = theirs;
     }
 
     /// A peer that merely refreshes at other times misses only one refresh.
@@ -87,10 +88,8 @@ impl ListDifferences {
         own: usize,
         now: Moment,
     ) -> BTreeMap<Arc<str>, MemberSet> {
-        let (before, heard) = (
-            std::mem::take(&mut self.current),
-            members.iter().filter(|member| member.is_heard()).count(),
-        );
+        let before = std::mem::take(&mut self.current);
+        let heard = members.iter().filter(|member| member.is_heard()).count();
         let fleet = members[own].fleet.clone().unwrap_or_default();
         let size = |group: &str| fleet.targets(group);
         let mut groups: Vec<_> =
@@ -181,7 +180,8 @@ fn groups_that_do_not_fit_into_the_digest_move_together() {
     differences.update(&members(&names[1..]), 0, Moment(0));
     let mut share = TargetShare::new(0, Vec::new());
     for group in differences.update(&members(&names), 0, Moment(0) + SMALL_DELAY) {
-        let (observers, members) = (1, [0].into());
+        let observers = 1;
+        let members = [0].into();
         (share.by_group).insert(group.0, Assignment { observers, members });
     }
     let moves = ["rack-0000", "rack-3999"].map(|group| share.of_group(group).is_some());
@@ -198,7 +198,8 @@ fn large_group_that_changes_constantly_leaves_only_a_stale_monitor() {
                 // Two sources answer a few seconds apart.
                 let time = second + 100 * member as u64;
                 let refreshes = [time, time + 3].map(|time| time / refresh_intervals[member]);
-                let (targets, sum) = (50_000, 3 * (refreshes[0] + refreshes[1]) + member as u64);
+                let targets = 50_000;
+                let sum = 3 * (refreshes[0] + refreshes[1]) + member as u64;
                 let fleet = [("web", GroupDigest { targets, sum })];
                 MemberStatus {
                     stream: super::members::VoteStream::Heard,

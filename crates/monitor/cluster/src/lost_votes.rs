@@ -24,7 +24,8 @@ struct Subjects {
 impl LostVotes {
     /// Takes the votes on a host or a service at `now`.
     pub fn follow(&self, key: u64, votes: VoteCount, now: Moment) {
-        let (votes, mut subjects) = (votes.confirmed(), self.subjects());
+        let votes = votes.confirmed();
+        let mut subjects = self.subjects();
         let good = |votes: VoteCount| votes.of(&[State::Up, State::Overloaded]);
         let best = |votes: VoteCount| (votes.is_alive(), good(votes) > 0);
         let before = if votes.is_alive() && good(votes) < votes.judged() {

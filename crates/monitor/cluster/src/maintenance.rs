@@ -64,7 +64,8 @@ pub struct AnnouncedMaintenance {
 impl AnnouncedMaintenance {
     /// Returns the messages with all that is new to it at `now`, and notes that it is told.
     pub fn news(&mut self, maintenance: &Maintenance, now: SystemTime) -> Vec<Vec<u8>> {
-        let (windows, hold) = (maintenance.windows(), maintenance.hold());
+        let windows = maintenance.windows();
+        let hold = maintenance.hold();
         let is_new = |window: &&Arc<MaintenanceWindow>| {
             !Arc::ptr_eq(&windows, &self.windows)
                 && !self.windows.iter().any(|old| Arc::ptr_eq(old, window))
@@ -78,7 +79,8 @@ impl AnnouncedMaintenance {
             news.push(OperatorDecision::Actions(hold));
             self.sent = Some(now);
         }
-        (self.windows, self.hold) = (windows, hold);
+        self.windows = windows;
+        self.hold = hold;
         let clock = Some(millis(now));
         news.into_iter()
             .map(|decision| {

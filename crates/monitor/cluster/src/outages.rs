@@ -78,7 +78,8 @@ struct OutageAnnouncer<'a> {
 
 impl Announcer for OutageAnnouncer<'_> {
     fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
-        let (own, now) = (self.board.known().own.clone(), clock::monotonic());
+        let own = self.board.known().own.clone();
+        let now = clock::monotonic();
         let sent = std::mem::replace(&mut self.sent, own.clone());
         let encode = |outages| carry(maintenance, &Carried { outages });
         let mut news = Vec::new();
@@ -106,7 +107,8 @@ impl Announcer for OutageAnnouncer<'_> {
             }
         }
         if now >= self.next_down && self.sent_down != own.down {
-            (self.sent_down, self.next_down) = (own.down.clone(), now + DOWN_INTERVAL);
+            self.sent_down = own.down.clone();
+            self.next_down = now + DOWN_INTERVAL;
             news.push(encode(Change::Down(own.down.clone())));
         }
         news

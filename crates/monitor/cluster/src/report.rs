@@ -97,7 +97,8 @@ impl Reporter {
             let is_new = (own.is_fit, &own.reasons) != (is_fit, &reasons);
             if is_new {
                 let own = &mut Arc::make_mut(members)[self.membership.own];
-                (own.is_fit, own.reasons) = (is_fit, reasons);
+                own.is_fit = is_fit;
+                own.reasons = reasons;
             }
             is_new
         });
@@ -145,7 +146,8 @@ impl Reporter {
         members: &Members,
         now: Instant,
     ) -> Option<String> {
-        let (own, other) = (&members[self.membership.own], &members[peer]);
+        let own = &members[self.membership.own];
+        let other = &members[peer];
         if other.is_live && !differ(own, other) {
             self.differences[peer] = Difference::No;
         }

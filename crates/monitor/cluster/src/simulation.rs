@@ -177,7 +177,8 @@ impl ClusterWorld {
             return;
         }
         let count = self.monitors.len();
-        let (a, b) = (self.draw(count as u64) as usize, self.draw(count as u64) as usize);
+        let a = self.draw(count as u64) as usize;
+        let b = self.draw(count as u64) as usize;
         let host = self.draw(HOSTS as u64) as usize;
         let what = match self.draw(15) {
             0 => {
@@ -195,7 +196,8 @@ impl ClusterWorld {
             }
             3 => {
                 for other in (0..count).filter(|&other| other != a) {
-                    (self.wires[a][other], self.wires[other][a]) = (false, false);
+                    self.wires[a][other] = false;
+                    self.wires[other][a] = false;
                 }
                 format!("{a} is cut off")
             }
@@ -302,7 +304,8 @@ impl ClusterWorld {
             }
             let state = pings.state;
             let is_alive = is_witnessed && state == State::Critical;
-            (simulated.pings[host], simulated.alive[host]) = (pings, is_alive);
+            simulated.pings[host] = pings;
+            simulated.alive[host] = is_alive;
             if (state, is_alive) != before {
                 let held = HeldState { state, is_alive };
                 let recovery_time = Duration::from_millis(INTERVAL + TIMEOUT);

@@ -87,7 +87,8 @@ struct StaleAnnouncer<'a> {
 
 impl Announcer for StaleAnnouncer<'_> {
     fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
-        let (own, mut news) = (self.votes.known().own.clone(), Vec::new());
+        let own = self.votes.known().own.clone();
+        let mut news = Vec::new();
         if Arc::ptr_eq(&own, &self.sent) {
             return news;
         }

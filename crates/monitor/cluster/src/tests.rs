@@ -169,7 +169,9 @@ fn check_signs_of_life(states: [Option<State>; 3], verdict: State) {
 #[test]
 fn target_is_slow_when_most_answers_are_late() {
     let verdict = |states: [State; 3]| opinions(states.map(Some)).verdict(RULES);
-    let (up, late, dead) = (State::Up, State::Overloaded, State::Dead);
+    let up = State::Up;
+    let late = State::Overloaded;
+    let dead = State::Dead;
     assert_eq!(verdict([up, up, late]), up);
     assert_eq!(verdict([up, late, late]), late);
     assert_eq!(verdict([late, dead, up]), up);
@@ -178,7 +180,9 @@ fn target_is_slow_when_most_answers_are_late() {
 
 #[test]
 fn monitors_disagree_if_only_some_reach_a_target() {
-    let (up, dead, zombie) = (Some(State::Up), Some(State::Dead), Some(State::Zombie));
+    let up = Some(State::Up);
+    let dead = Some(State::Dead);
+    let zombie = Some(State::Zombie);
     for differ in [[up, up, dead], [Some(State::Critical), zombie, None]] {
         assert!(opinions(differ).differ(), "{differ:?}");
     }
@@ -193,7 +197,9 @@ fn fixed_quorum_decides() {
     let verdict = |states, count| {
         opinions(states).verdict(VotingRules { quorum: Quorum::Count(count), ..RULES })
     };
-    let (up, dead, zombie) = (Some(State::Up), Some(State::Dead), Some(State::Zombie));
+    let up = Some(State::Up);
+    let dead = Some(State::Dead);
+    let zombie = Some(State::Zombie);
     assert_eq!(verdict([up, up, dead], 1), State::Dead);
     assert_eq!(verdict([up, up, dead], 2), State::Up);
     assert_eq!(verdict([up, dead, dead], 2), State::Dead);
@@ -502,8 +508,8 @@ fn lasting_fleet_differences_are_logged_once() {
         fleet: Some(digest(&[("web", keys)]).into()),
         ..MemberStatus::default()
     };
-    let (same, other): (Members, Members) =
-        ([member(&[1]), member(&[1])].into(), [member(&[1]), member(&[1, 2])].into());
+    let same: Members = [member(&[1]), member(&[1])].into();
+    let other: Members = [member(&[1]), member(&[1, 2])].into();
     let names = ["mon-0", "mon-1"].map(Arc::from);
     let metrics = ClusterMetrics::new(&Arc::default(), &names, 0);
     let members = Arc::new(watch::Sender::new(same.clone()));

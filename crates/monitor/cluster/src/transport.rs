@@ -146,7 +146,8 @@ async fn accept(
         }
         let (place, is_crowded_out) = oneshot::channel();
         greeting.push_back(place);
-        let (membership, greeted) = (membership.clone(), greeted.clone());
+        let membership = membership.clone();
+        let greeted = greeted.clone();
         tokio::spawn(async move {
             match greet(&membership, stream, is_crowded_out).await {
                 // The receiver ends together with this task.

@@ -88,7 +88,8 @@ mod tests {
 
     /// Returns the state that pages if three monitors get these answers.
     fn paged(answers: &str, quorum: Quorum, was_overruled: bool) -> Option<State> {
-        let (mut votes, mut all) = (VoteCount::default(), Vec::new());
+        let mut votes = VoteCount::default();
+        let mut all = Vec::new();
         for answer in answers.split(' ') {
             let (state, evidence): (_, &[_]) = match answer {
                 "pong" => (State::Up, &[]),

@@ -310,7 +310,9 @@ fn last_vote_of_a_lost_monitor_does_not_keep_a_host_behind_a_dead_parent_up() {
     use super::quorum::{Quorum, VotingRules};
 
     let rules = VotingRules { monitors: 3, observers: 2, quorum: Quorum::Majority };
-    let (monitors, host, now) = ([1 << 8, 2 << 8, 3 << 8], 7, Moment(1));
+    let monitors = [1 << 8, 2 << 8, 3 << 8];
+    let host = 7;
+    let now = Moment(1);
     let verdict = |successor: State| {
         let mut votes = Votes::new(&monitors);
         for (from, state) in [(1, State::Up), (2, successor)] {
@@ -330,7 +332,8 @@ fn last_vote_of_a_lost_monitor_does_not_keep_a_host_behind_a_dead_parent_up() {
 
 #[test]
 fn expired_votes_stand_in_before_their_stream_ends() {
-    let (monitors, host) = ([1 << 8, 2 << 8], 7);
+    let monitors = [1 << 8, 2 << 8];
+    let host = 7;
     let mut ballot = Ballot { is_complete: true, ..Ballot::default() };
     ballot.share.by.push(Assignment { observers: 2, members: monitors.into() });
     let mut votes = Votes::new(&monitors);

@@ -63,7 +63,8 @@ impl Budget {
 
     /// Counts the targets and services that the fleet already has.
     pub(super) fn start_with(&mut self, targets: usize, services: usize) {
-        (self.targets, self.services) = (targets, services);
+        self.targets = targets;
+        self.services = services;
     }
 
     /// Adds so many targets, which the file writes as `text`.

@@ -30,7 +30,8 @@ pub(super) fn find_targets(
     order.sort_unstable_by(|a, b| key(a).cmp(&key(b)));
     let mut pairs: BTreeMap<(Place, Place), (usize, &ConfiguredTarget)> = BTreeMap::new();
     let alike = |a: &u32, b: &u32| {
-        let ((host, port, _), (other, other_port, _)) = (key(a), key(b));
+        let (host, port, _) = key(a);
+        let (other, other_port, _) = key(b);
         (host, port) == (other, other_port)
     };
     let mut note = |again: &'_ u32, first: &'_ u32| {
@@ -96,7 +97,8 @@ pub(super) fn find_services(targets: &[ConfiguredTarget], classes: &[Class], pro
         (classes.get(target.class.get())).is_some_and(|class| !class.services.is_empty())
     };
     // Few targets share a host, and a map of all services would take a second for each million.
-    let (state, targets) = (RandomState::default(), targets.iter().filter(has_services));
+    let state = RandomState::default();
+    let targets = targets.iter().filter(has_services);
     let hash = |target: &ConfiguredTarget| state.hash_one(target.beat_host());
     let shared = repeated_hashes(targets.clone().map(hash));
     let mut known: HashMap<_, Place> = HashMap::default();

@@ -107,7 +107,8 @@ impl Listing {
         let [old_positions, new_positions] =
             [older, self].map(|list| LazyCell::new(|| list.positions()));
         let mut old = older.packed_entries().enumerate().peekable();
-        let (mut removed, mut added) = (Vec::new(), Vec::new());
+        let mut removed = Vec::new();
+        let mut added = Vec::new();
         for (new_at, (target, labels)) in self.packed_entries().enumerate() {
             // If both of the next entries occur later in the other list, the farther one has moved.
             if let Some(&(old_at, (next, _))) = old.peek()

@@ -43,7 +43,8 @@ fn read_window(field: &Field<'_>, names: &mut HashSet<String>) -> Option<Mainten
     let cron = read_cron(&keys.cron, read_time_zone(&keys.time_zone));
     let reason = read_line(&keys.reason);
     let duration = keys.duration.duration(&MaintenanceWindow::DURATIONS)?;
-    let (name, selector) = (name?, selector?);
+    let name = name?;
+    let selector = selector?;
     let plan = Plan {
         hosts: selector.to_string(),
         selector,

@@ -38,7 +38,8 @@ impl Parent {
 
     /// Returns `None` unless each `{{` begins a placeholder.
     fn template(text: &str) -> Option<Self> {
-        let (mut parts, mut rest) = (Vec::new(), text);
+        let mut parts = Vec::new();
+        let mut rest = text;
         while let Some((before, after)) = rest.split_once("{{") {
             let label = after
                 .split_once("}}")

@@ -48,7 +48,9 @@ pub fn patch_listed(
         }
         Some(())
     };
-    let (mut removed, mut added, empty) = (Vec::new(), Vec::new(), Listing::default());
+    let mut removed = Vec::new();
+    let mut added = Vec::new();
+    let empty = Listing::default();
     for (source, [old, new]) in pairs(before, now, &empty) {
         let [gone, new] = new.difference(old);
         expand(source, gone, &mut removed)?;
@@ -88,7 +90,8 @@ fn pairs<'a>(
         let mut old = empty;
         if let Some(at) = before.iter().position(is_same) {
             pairs.extend(before[..at].iter().map(removal));
-            (old, before) = (&before[at].1, &before[at + 1..]);
+            old = &before[at].1;
+            before = &before[at + 1..];
         }
         if !std::ptr::eq(old, Arc::as_ptr(new)) {
             pairs.push((source, [old, new]));

@@ -47,7 +47,8 @@ struct Origin {
 
 impl Origin {
     fn of(field: &Field<'_>, rank: usize) -> Arc<Self> {
-        let (place, path) = (field.place, field.path.to_string());
+        let place = field.place;
+        let path = field.path.to_string();
         Arc::new(Self { rank, place, path })
     }
 }
@@ -359,7 +360,8 @@ impl ProbeSettings {
         let Some(confirm) = class.confirm_interval else {
             return;
         };
-        let (interval, timeout) = (class.interval, class.timeout);
+        let interval = class.interval;
+        let timeout = class.timeout;
         if confirm > interval {
             let what = format!(
                 "confirm_interval {} is longer than interval {}: nothing would be known sooner; make it {} or less",
@@ -384,7 +386,8 @@ impl ProbeSettings {
     /// Returns the services of a target with their times.
     fn expected_services(&self, critical_after: u8, problems: &Problems) -> Arc<[ExpectedService]> {
         let services = self.services.value.as_deref().unwrap_or_default();
-        let (timeout, interval) = (self.session_timeout.value, self.beat_interval.value);
+        let timeout = self.session_timeout.value;
+        let interval = self.beat_interval.value;
         services
             .iter()
             .map(|service| service.expected(timeout, interval, critical_after, problems))

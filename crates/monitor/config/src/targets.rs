@@ -124,7 +124,8 @@ impl Item<'_> {
 impl Targets<'_> {
     /// Reads a list of targets. Returns whether all of them are valid.
     pub(super) fn read(&mut self, field: &Field<'_>) -> bool {
-        let (items, problems) = (field.items(), field.problems);
+        let items = field.items();
+        let problems = field.problems;
         let first = self.all.len();
         let before = problems.len();
         let mut full = false;
@@ -476,7 +477,8 @@ mod tests {
             http: Some(HttpQuery::default().with_host(&format!("site-{site}.test"))),
             ..Class::default()
         };
-        let (mut numbers, mut classes) = (ClassNumbers::default(), vec![class(0), class(1)]);
+        let mut numbers = ClassNumbers::default();
+        let mut classes = vec![class(0), class(1)];
         for site in (0..=MOST_CLASSES).chain([7]) {
             let number = numbers.find_or_add(&mut classes, class(site)).ok();
             assert_eq!(number, u16::try_from(site).ok().map(ClassIndex));

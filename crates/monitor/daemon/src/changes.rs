@@ -77,15 +77,16 @@ impl Daemon {
             return;
         }
         let mut due = mem::take(&mut self.due);
-        let (names, shared) = (self.names.addresses(), self.fleet.shared_names());
+        let names = self.names.addresses();
+        let shared = self.fleet.shared_names();
         due.sources |= due.names && shared.have_moved(|name| names.both(name), &names.all());
         let mut detail = self.detail;
         let mut listed = self.discovery.listed.clone();
         let (cause, desired) = if let Some((config, answer)) = due.config {
             let adopted = self.adoption.after(config.beats, &self.fleet, &self.monitor.live);
             let settings = NewSettings::of(&config, adopted.clone(), answer);
-            (detail, listed) =
-                (config.detail, self.discovery.newest(&self.fleet, Some(&config.sources)));
+            detail = config.detail;
+            listed = self.discovery.newest(&self.fleet, Some(&config.sources));
             (ChangeReason::Config(Box::new(settings)), DesiredFleet::Configured(config, adopted))
         } else if let Some(part) = &self.fleet.part
             && due.share

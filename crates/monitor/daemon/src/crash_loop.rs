@@ -55,7 +55,8 @@ pub async fn check(metrics: Arc<MonitorMetrics>, folder: &Path) {
     let before =
         FILE.read_in_time(folder, |json| FILE.parse_json(&json, |starts: &Starts| starts.format));
     let starts = Starts::after(before.await, clock::unix_millis());
-    let (file, folder) = (folder.join(FILE.name), folder.to_owned());
+    let file = folder.join(FILE.name);
+    let folder = folder.to_owned();
     // The writers of events and verdicts report a failing disk.
     tokio::spawn(threads::run(move || FILE.replace_json(&folder, &starts)));
     if starts.is_crash_loop() {
@@ -83,7 +84,8 @@ mod tests {
             (&[600, 300], false),
             (&[86_400], true),
         ] {
-            let (folder, now) = (tempfile::tempdir().unwrap(), clock::unix_millis());
+            let folder = tempfile::tempdir().unwrap();
+            let now = clock::unix_millis();
             let start = |before, ago: &u64| Some(Starts::after(before, now - ago * 1_000));
             let starts = seconds_ago.iter().fold(None, start);
             FILE.replace_json(folder.path(), &starts).unwrap();

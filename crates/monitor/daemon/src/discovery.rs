@@ -117,10 +117,12 @@ impl Discovery {
             names.remove(&*group.name);
         }
         names.retain(|group| !fleet.is_incomplete(group));
-        let (before, mut empty) = (self.metrics.files.empty_groups(), BTreeMap::new());
+        let before = self.metrics.files.empty_groups();
+        let mut empty = BTreeMap::new();
         let read: BTreeSet<_> = self.listed.lists.iter().map(|(of, _)| of.id()).collect();
         for source in &self.sources {
-            let (group, lists) = (source.group(), &source.lists);
+            let group = source.group();
+            let lists = &source.lists;
             if !names.remove(group) {
                 continue;
             }

@@ -103,8 +103,10 @@ mod tests {
     /// Excuses some of 100 pings in each second, and returns the first and the last second with a
     /// note, and the first note.
     fn reported(excused: impl Fn(u64) -> u64) -> Option<([u64; 2], String)> {
-        let (vlan, nic) = (InterfaceIndex(5), InterfaceIndex(2));
-        let (mut watch, network) = (ExcuseWatch::default(), network(&[]));
+        let vlan = InterfaceIndex(5);
+        let nic = InterfaceIndex(2);
+        let mut watch = ExcuseWatch::default();
+        let network = network(&[]);
         let notes = (0..2_000).filter_map(|second| {
             let counts = Some(excused(second)).filter(|&count| count > 0);
             let counts = counts.map(|count| ((vlan, Excuse::Frames(nic)), count));

@@ -25,8 +25,8 @@ impl Daemon {
         reloads: &mut mpsc::Receiver<ReloadRequest>,
         mut hangup: Option<&mut Signal>,
     ) -> anyhow::Result<()> {
-        let (mut reading, reads) =
-            (None, Arc::new(tokio::sync::Semaphore::new(super::reload::MAX_READS)));
+        let mut reading = None;
+        let reads = Arc::new(tokio::sync::Semaphore::new(super::reload::MAX_READS));
         let mut link_checks = link_check::start(self.monitor.live.clone());
         let mut supervision = Supervision::default();
         let mut events = self.monitor.live.events.subscribe();

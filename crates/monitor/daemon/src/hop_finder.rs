@@ -241,7 +241,8 @@ impl HopThread {
             Some(patched) => patched,
             None => self.rebuild(request).await,
         };
-        let (network, routing) = (&self.network, &routed.routing);
+        let network = &self.network;
+        let routing = &routed.routing;
         self.on_link.set_routing(routing, &self.hops);
         let interfaces = routing.interfaces(network);
         let other_interfaces = routing.other_interfaces(network);
@@ -253,7 +254,8 @@ impl HopThread {
 
     /// Looks up only the changed targets. Returns `None` if other targets may be affected.
     async fn patch(&mut self, request: &RouteRequest) -> Option<(RoutedFleet, HopAssignment)> {
-        let (last, fleet) = (self.last.take()?, &request.fleet);
+        let last = self.last.take()?;
+        let fleet = &request.fleet;
         if fleet.part.is_some() || last.sources.is_incomplete || last.fleet.classes != fleet.classes
         {
             return None;

@@ -326,7 +326,8 @@ impl Hops {
             self.slots.push(HopSlot { way, hop: Hop::default(), users: 1, has_check: false });
         }
         let slot = &mut self.slots[number.get() - 1];
-        (slot.way, slot.users) = (way, 1);
+        slot.way = way;
+        slot.users = 1;
         if !std::mem::replace(&mut slot.has_check, true) {
             self.checks.push_back((Instant::now() + CHECK, number));
         }

@@ -73,7 +73,8 @@ impl Owner {
 /// Restores the identity from `folder`, and saves every later change there.
 pub async fn keep(identity: Arc<ClusterIdentity>, membership: Option<&Membership>, folder: &Path) {
     let (restored, is_restored) = oneshot::channel();
-    let (owner, file) = (Owner::new(membership), folder.join(FILE).into());
+    let owner = Owner::new(membership);
+    let file = folder.join(FILE).into();
     tokio::spawn(follow(identity, owner, file, restored));
     // With a slow disk the monitor starts under its provisional identity.
     let _ = timeout(DISK_TIMEOUT, is_restored).await;
@@ -86,7 +87,8 @@ async fn follow(
     file: Arc<Path>,
     restored: oneshot::Sender<()>,
 ) {
-    let (path, reader) = (file.clone(), owner.clone());
+    let path = file.clone();
+    let reader = owner.clone();
     let saved = threads::run(move || read(&path, &reader)).await;
     identity.merge(
         saved
@@ -98,7 +100,9 @@ async fn follow(
     drop((identity, restored));
     let failures = FailureLog::new(&MESSAGES);
     loop {
-        let (identity, owner, path) = (*changes.borrow_and_update(), owner.clone(), file.clone());
+        let identity = *changes.borrow_and_update();
+        let owner = owner.clone();
+        let path = file.clone();
         let written = threads::run(move || write(&path, &Saved { identity, owner }));
         failures.record(&file, &written.await.flatten());
         if failures.is_failing() {
@@ -165,7 +169,8 @@ mod tests {
         let start = async || {
             let identity = Arc::<ClusterIdentity>::default();
             let (restored, is_restored) = oneshot::channel();
-            let (owner, file) = (owner(None, ""), file.clone().into());
+            let owner = owner(None, "");
+            let file = file.clone().into();
             let task = tokio::spawn(follow(identity.clone(), owner, file, restored));
             let _ = is_restored.await;
             (identity, task)

@@ -154,7 +154,8 @@ impl Interfaces {
                 is_flooded: floods.contains(&link.index),
             };
             let is_used = used.contains(&link.index);
-            let (kernel, senders) = (self.kernel.as_mut(), &mut self.senders);
+            let kernel = self.kernel.as_mut();
+            let senders = &mut self.senders;
             let lacks_programs = |kernel: &&mut Kernel| kernel.attached(link.index).is_none();
             let receive = if !is_used && kernel.as_ref().is_some_and(lacks_programs) {
                 Chosen::instead(Receive::Socket, NOT_IN_MAIN_TABLE)
@@ -196,7 +197,8 @@ impl Interfaces {
     /// # Errors
     /// The interfaces that do not, with the reasons.
     pub fn check_engine(&self) -> anyhow::Result<()> {
-        let (engine, reasons) = (self.senders.engine().name(), self.refusals.join("; "));
+        let engine = self.senders.engine().name();
+        let reasons = self.refusals.join("; ");
         anyhow::ensure!(reasons.is_empty(), "engine: {engine}: {reasons}");
         Ok(())
     }
@@ -250,6 +252,7 @@ fn describe(transmit: &Chosen<Transmit>, receive: &Chosen<Receive>) -> String {
         Transmit::Socket => "pings are sent through sockets",
     };
     let timer = receive.engine.text();
-    let (send_reason, receive_reason) = (transmit.why(), receive.why());
+    let send_reason = transmit.why();
+    let receive_reason = receive.why();
     format!("{sent}: {send_reason}; replies are timed by {timer}: {receive_reason}")
 }

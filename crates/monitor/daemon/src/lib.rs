@@ -137,7 +137,8 @@ fn first_fleet(
     discovery: &Discovery,
     membership: Option<&Membership>,
 ) -> anyhow::Result<(Fleet, bool)> {
-    let (detail, listed) = (config.detail, &discovery.listed);
+    let detail = config.detail;
+    let listed = &discovery.listed;
     let holders = NameHolders { saved: &discovery.holders.earlier, fleet: None };
     let share = membership.and_then(Membership::first_share);
     let mut fleet = config.take_fleet(|_| None);
@@ -290,7 +291,8 @@ impl Daemon {
         self.discovery.log_parent_problems(self.fleet.parent_problems());
         self.names.follow(self.fleet.whole().host_names());
         self.monitor.metrics.set_reload_result(None);
-        let (targets, groups) = (self.fleet.len(), self.fleet.groups.len());
+        let targets = self.fleet.len();
+        let groups = self.fleet.groups.len();
         tracing::info!(
             "probing {targets} target{} in {groups} group{}",
             if targets == 1 { "" } else { "s" },

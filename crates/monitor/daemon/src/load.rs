@@ -49,7 +49,8 @@ impl FleetLoad {
             load.neighbours[usize::from(address.is_ipv6())] += 1;
         }
         for (kind, &count) in &routing.counts {
-            let (class, count) = (&fleet.classes[kind.class.get()], f64::from(count));
+            let class = &fleet.classes[kind.class.get()];
+            let count = f64::from(count);
             load.beat_rate += count * class.beat_rate();
             if !kind.has_address || !class.pinged {
                 continue;
@@ -116,7 +117,8 @@ impl FleetLoad {
             ));
         }
         for (family, name) in ["ipv4", "ipv6"].into_iter().enumerate() {
-            let (count, is_ipv6) = (self.neighbours[family] as u64, family == 1);
+            let count = self.neighbours[family] as u64;
+            let is_ipv6 = family == 1;
             if let Some(limit) = self.neighbour_limits[family]
                 && count > capacity(limit, is_ipv6)
             {
@@ -148,7 +150,8 @@ mod tests {
             |address: &str| Some(Target { address: address.parse().ok(), ..Target::default() });
         let addresses = ["192.0.2.1:1", "192.0.2.1:2", "192.0.2.2:1", "198.18.0.1:1"];
         let mut fleet = Fleet::of_group("g", addresses.map(target).into());
-        (fleet.classes[0].interval, fleet.classes[0].pinged) = (Duration::from_secs(10), true);
+        fleet.classes[0].interval = Duration::from_secs(10);
+        fleet.classes[0].pinged = true;
         // Interface 5 is a VLAN on 2.
         let gateway = Some("203.0.113.1");
         let network = network(&[("192.0.2.0/24", 5, None), ("0.0.0.0/0", 3, gateway)]);
@@ -171,8 +174,10 @@ mod tests {
         let target = Target { address: "198.18.0.1:80".parse().ok(), ..Target::default() };
         let mut fleet = Fleet::of_group("g", vec![Some(target); 1_000]);
         let class = &mut fleet.classes[0];
-        (class.probe, class.pinged) = (Probe::Tcp, true);
-        (class.interval, class.timeout) = (Duration::from_secs(4), Duration::from_secs(2));
+        class.probe = Probe::Tcp;
+        class.pinged = true;
+        class.interval = Duration::from_secs(4);
+        class.timeout = Duration::from_secs(2);
         let network = network(&[("0.0.0.0/0", 3, Some("203.0.113.1"))]);
         let mut load = FleetLoad::of(&fleet, &network, &Routing::find(&fleet, &network), 4);
         load.descriptor_limit = 1_000;

@@ -68,7 +68,8 @@ async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot
         if changed.is_err() {
             return;
         }
-        let (saved_file, now) = (file.clone(), windows.borrow_and_update().clone());
+        let saved_file = file.clone();
+        let now = windows.borrow_and_update().clone();
         let current = now.clone();
         let written = threads::run(move || write(&saved_file, &now));
         let written = written.await.flatten();

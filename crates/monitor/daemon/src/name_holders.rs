@@ -71,7 +71,8 @@ async fn save(folder: PathBuf, mut on_disk: Arc<[u64]>, mut fleets: watch::Recei
     let failures = FailureLog::new(&MESSAGES);
     while failures.is_failing() || fleets.changed().await.is_ok() {
         let (fleet, earlier) = fleets.borrow_and_update().clone();
-        let (path, before) = (folder.clone(), on_disk.clone());
+        let path = folder.clone();
+        let before = on_disk.clone();
         let written = threads::run(move || {
             threads::lower_priority();
             let saved =

@@ -197,7 +197,8 @@ mod tests {
         fs::write(&file, "groups: [{name: web, targets: [192.0.2.1]}]").unwrap();
         mkfifoat(CWD, &pipe, Mode::RUSR | Mode::WUSR).unwrap();
         let soon = Duration::from_millis(20);
-        let (most, reads) = (MAX_READS, Arc::new(Semaphore::new(MAX_READS)));
+        let most = MAX_READS;
+        let reads = Arc::new(Semaphore::new(MAX_READS));
         for _ in 1..most {
             let error = read(reads.clone(), pipe.clone(), Vec::new(), soon).await.unwrap_err();
             assert!(error.to_string().contains("hangs"), "{error}");

@@ -161,7 +161,8 @@ impl Router {
 
     /// Tells the log and `status` about interfaces whose missed pings are often excused.
     fn warn_of_excuses(&mut self, monitor: &Monitor, network: &Network) {
-        let (usage, now) = (&mut self.usage, clock::monotonic());
+        let usage = &mut self.usage;
+        let now = clock::monotonic();
         usage.excuses.add(monitor.live.observed.excused.take(), now);
         let counter = |nic| usage.frame_losses.counter(nic);
         let notes = usage.excuses.report(&usage.load.probe_rates, network, counter);

@@ -60,7 +60,8 @@ impl Scale {
 /// Returns the fleet's pings a second, or 0 if further probers could take less than a tenth of
 /// them. The first prober keeps all hosts with services.
 fn rate_to_share(fleet: &Fleet) -> f64 {
-    let (mut all, mut movable) = (0.0, 0.0);
+    let mut all = 0.0;
+    let mut movable = 0.0;
     for class in fleet.iter().map(|(_, target)| fleet.class_of(target)) {
         all += class.ping_rate();
         if class.services.is_empty() {

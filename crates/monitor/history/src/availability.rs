@@ -138,7 +138,8 @@ impl FleetHistory {
         is_needed: impl Fn(&str) -> bool + Send + Sync + 'static,
     ) -> io::Result<Self> {
         let board = &snapshot.live.extensions.board::<crate::HistoryBoard>();
-        let (has_begun, files) = (board.has_begun.load(Relaxed), dated_files(folder)?);
+        let has_begun = board.has_begun.load(Relaxed);
+        let files = dated_files(folder)?;
         let Some(last) = files.last() else {
             return Err(io::Error::new(io::ErrorKind::NotFound, "there is none"));
         };
@@ -209,14 +210,17 @@ impl FleetHistory {
         window: &Range<u64>,
         splice: &mut Splice<Arc<CopyFile>>,
     ) -> io::Result<()> {
-        let (mut is_first, mut follows_gap, mut taken) = (true, true, Ok(()));
+        let mut is_first = true;
+        let mut follows_gap = true;
+        let mut taken = Ok(());
         // The modification time of the previous file, and the skew of the previous record.
-        let (mut written, mut skew_before) = (None, files[0].skew);
+        let mut written = None;
+        let mut skew_before = files[0].skew;
         for &DatedFile { ref file, ref time, skew } in files {
             self.epochs.set_skew(file.begun, skew);
             let damage = file.visit_for(window, |record| {
-                let (written, skew_before) =
-                    (written.take(), std::mem::replace(&mut skew_before, skew));
+                let written = written.take();
+                let skew_before = std::mem::replace(&mut skew_before, skew);
                 let is_first = std::mem::take(&mut is_first);
                 match record {
                     Record::Start { at, known_until } => {
@@ -287,14 +291,16 @@ impl FleetHistory {
         }
         let is_cut_off = event.to == Some(State::Unknown) && event.facts.kind.is_cut_off();
         let to = if is_cut_off { Some(State::Dead) } else { event.to };
-        let (mut cause, is_discovered) = (0, event.facts.kind == CauseKind::Discovered);
+        let mut cause = 0;
+        let is_discovered = event.facts.kind == CauseKind::Discovered;
         let lapse = event.lapse().filter(|_| event.time >= self.upgraded);
         if lapse.is_some() || matches!(to, Some(State::Dead | State::Zombie)) {
             cause = *self
                 .cause_numbers
                 .entry((event.cause, event.facts.checks.clone()))
                 .or_insert_with_key(|(words, _)| {
-                    let (words, facts) = (words.clone(), event.facts);
+                    let words = words.clone();
+                    let facts = event.facts;
                     self.causes.push(PastCause { words, facts });
                     self.causes.len() as u32 - 1
                 });
@@ -354,7 +360,8 @@ impl FleetHistory {
         let mut latest = Vec::new();
         if !self.members.is_of(&fleet) {
             let members = members.update(members.read(folder, &mut self.damage)?, self.now);
-            (self.members, latest) = (Arc::new(members.membership), members.ended);
+            self.members = Arc::new(members.membership);
+            latest = members.ended;
         }
         let update = maintenance.update(maintenance.read(folder, &mut self.damage)?, self.now);
         latest.extend(update.ended.into_iter().chain(maintenance.open_spans(&update.membership)));

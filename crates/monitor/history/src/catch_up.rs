@@ -115,7 +115,8 @@ impl<'a> CatchUp<'a> {
 
     fn step(&mut self, inbox: &mpsc::Receiver<(usize, Message)>) -> io::Result<()> {
         let message = supervisor::receive(inbox, TICK);
-        let (ranked, setting) = (self.peers.take_ranked(), self.board.clock.read());
+        let ranked = self.peers.take_ranked();
+        let setting = self.board.clock.read();
         let extended = self.ledger.extend(ranked, setting.now(), setting.skew);
         self.board.whole_since.store(self.ledger.whole_since(), Relaxed);
         match message {
@@ -216,7 +217,8 @@ impl<'a> CatchUp<'a> {
         };
         transfer.deadline = Instant::now() + TIMEOUT;
         let rest = transfer.bytes.get(offset..).unwrap_or_default();
-        let (bytes, is_last) = (rest[..rest.len().min(PART)].to_vec(), rest.len() <= PART);
+        let bytes = rest[..rest.len().min(PART)].to_vec();
+        let is_last = rest.len() <= PART;
         if is_last {
             self.outgoing.remove(&peer);
         }

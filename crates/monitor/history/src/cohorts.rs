@@ -178,7 +178,8 @@ impl SpanIndex {
                 self.links.len() as u32
             });
         }
-        let (digest, is_until_up) = (digest(&span.labels), span.labels.contains_key(UNTIL_UP));
+        let digest = digest(&span.labels);
+        let is_until_up = span.labels.contains_key(UNTIL_UP);
         if let Some(LabelFilter(keeps)) = &self.filter {
             span.labels.retain(|name, _| keeps(name));
         }
@@ -243,7 +244,9 @@ impl SpanIndex {
         let current = fleet
             .target(index)
             .map(|target| (members.since(index)..u64::MAX, (Labels::Current(fleet, target), 0)));
-        let (mut own, mut copied, mut replaced) = (Vec::from_iter(current), Vec::new(), Vec::new());
+        let mut own = Vec::from_iter(current);
+        let mut copied = Vec::new();
+        let mut replaced = Vec::new();
         for span in self.of(number, SpanKind::Members) {
             let (group, labels) = self.labels.get(span.labels);
             let period = (span.time.clone(), (Labels::Past(group, labels), span.digest));
@@ -273,7 +276,8 @@ impl SpanIndex {
         periods.dedup_by(|(next, labels), (time, same)| {
             let continues = time.end == next.start && labels.1 == same.1;
             if continues {
-                (time.end, *same) = (next.end, *labels);
+                time.end = next.end;
+                *same = *labels;
             }
             continues
         });
@@ -289,7 +293,8 @@ impl SpanIndex {
         whole: &WholeFleet,
         snapshot: &Snapshot<'_>,
     ) -> Vec<(State, Vec<u32>)> {
-        let (mut cohorts, mut places) = (Vec::new(), HashMap::new());
+        let mut cohorts = Vec::new();
+        let mut places = HashMap::new();
         // Consecutive targets mostly share a cohort, so remembering the last cohort of up and of pending targets saves most lookups.
         let mut last = [None; 2];
         for (time, numbers) in members.runs(has_events.len() as u32) {

@@ -70,7 +70,8 @@ pub fn mostly_down<'a>(
     outages: impl Iterator<Item = &'a TimeSet>,
     time: Range<u64>,
 ) -> Vec<Range<u64>> {
-    let (mut hosts, mut changes) = (0, Vec::new());
+    let mut hosts = 0;
+    let mut changes = Vec::new();
     let margin = GRACE.as_millis() as u64;
     // A host that was down long before, and stayed so, says nothing about its parent.
     let all_along = time.start.saturating_sub(margin)..time.end;

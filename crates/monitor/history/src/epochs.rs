@@ -45,8 +45,9 @@ impl Epochs {
         if let Some((_, skew)) = self.0.last().filter(|_| window.end >= now) {
             steady.push(shifted(window, *skew));
         }
-        let (covered, mut rest, mut unobserved) =
-            (self.wall_times(recorded), window.clone(), Vec::new());
+        let covered = self.wall_times(recorded);
+        let mut rest = window.clone();
+        let mut unobserved = Vec::new();
         for (time, skew) in self.0.iter().rev() {
             let own = overlap(&rest, &(time.start.saturating_sub(*skew)..u64::MAX));
             rest.end = rest.end.min(own.start);

@@ -135,7 +135,9 @@ impl HistoryFile {
         };
         let is_cut_off = self.is_closed && bytes.last().is_some_and(|&byte| byte != 0);
         // Whether a record since the last start is lost, and whether earlier losses affect the window.
-        let (mut latest, mut has_lost, mut is_damaged) = (0, false, false);
+        let mut latest = 0;
+        let mut has_lost = false;
+        let mut is_damaged = false;
         visit(&mut bytes, |record| {
             match &record {
                 None => has_lost |= latest < window.end,
@@ -167,7 +169,8 @@ impl HistoryFile {
     /// Returns whether it has content, but not one record that this version can read.
     fn is_unusable(&self) -> io::Result<bool> {
         let mut file = BufReader::new(File::open(&self.path)?);
-        let (mut frame, mut has_content) = (Vec::new(), false);
+        let mut frame = Vec::new();
+        let mut has_content = false;
         while file.read_until(0, &mut frame)? > 0 {
             if !decode(&mut frame).0.is_empty() {
                 return Ok(false);

@@ -154,7 +154,8 @@ impl HistoryEnd {
     /// # Errors
     /// If the disk fails.
     pub fn read(folder: &Path) -> io::Result<Self> {
-        let (files, mut end) = (dated_files(folder)?, Self::default());
+        let files = dated_files(folder)?;
+        let mut end = Self::default();
         let Some((last, earlier)) = files.split_last() else {
             return Ok(end);
         };
@@ -172,7 +173,8 @@ impl HistoryEnd {
             let newest = find(folder, u64::MAX, 0..u64::MAX, 1, |_| true)?.events.pop();
             end.last_id = newest.map_or(0, |event| event.id);
         }
-        (end.time, end.skew) = (last.file.known_until()? + last.skew, last.skew);
+        end.time = last.file.known_until()? + last.skew;
+        end.skew = last.skew;
         let stepped = earlier.iter().filter(|file| file.skew < last.skew);
         end.repeats_until = stepped.map(|file| file.time.end).max().unwrap_or(0);
         Ok(end)

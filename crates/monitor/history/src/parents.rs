@@ -79,7 +79,8 @@ impl UnexplainedHosts {
             };
             let parent = overview.fleet.id_of(parent).target;
             let time = if now < since + BACKDATED { since } else { now };
-            let (subject, cause) = (Subject::Target(id.clone()), Cause::Behind(parent));
+            let subject = Subject::Target(id.clone());
+            let cause = Cause::Behind(parent);
             events.push(PastEvent::new(0, time, &subject, [Some(State::Unknown); 2], &cause));
             false
         });

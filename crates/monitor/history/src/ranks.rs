@@ -92,7 +92,9 @@ impl Ranker {
     /// Notes that the monitor is recording at `now`, and hears the `monitors` with these bits.
     pub fn sample(&mut self, now: u64, monitors: u64) {
         if self.recent.back().is_none_or(|&(last, _)| last.abs_diff(now) > MAX_TICK) {
-            (self.recent, self.settled, self.changed) = ([(now, 0)].into(), now, now);
+            self.recent = [(now, 0)].into();
+            self.settled = now;
+            self.changed = now;
         }
         match self.recent.back_mut() {
             Some((last, same)) if *same == monitors => *last = now,
@@ -171,12 +173,14 @@ mod tests {
         fn painting_runs_equals_painting_each_moment(
             strokes in prop::collection::vec((0_u64..20, 0_u64..20, prop::option::of(0_u8..3)), 0..12),
         ) {
-            let (mut runs, mut moments) = (Runs::new(), [None; 20]);
+            let mut runs = Runs::new();
+            let mut moments = [None; 20];
             for (start, end, value) in strokes {
                 paint(&mut runs, start..end, value);
                 (start..end).for_each(|at| moments[at as usize] = value);
             }
-            let (mut expected, mut start) = (Runs::new(), 0);
+            let mut expected = Runs::new();
+            let mut start = 0;
             for same in moments.chunk_by(PartialEq::eq) {
                 let end = start + same.len() as u64;
                 expected.extend(same[0].map(|value| (start..end, value)));

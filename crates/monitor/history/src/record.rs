@@ -271,7 +271,8 @@ pub(super) fn unframe(frame: &mut [u8]) -> Option<&[u8]> {
 
 /// Returns the records that these bytes hold, and how many are damaged. The last one may not be complete yet.
 pub fn decode(bytes: &mut [u8]) -> (Vec<Record>, usize) {
-    let (mut records, mut damaged) = (Vec::new(), 0);
+    let mut records = Vec::new();
+    let mut damaged = 0;
     visit(bytes, |record| match record {
         Some(record) => records.push(record),
         None => damaged += 1,

@@ -86,8 +86,10 @@ impl History {
         let (end, ended) = mpsc::channel();
         let topic = live.extensions.board::<HistoryTopic>();
         if topic.peers().is_some() {
-            let (live, folder, closed, end) =
-                (live.clone(), folder.clone(), closed.clone(), end.clone());
+            let live = live.clone();
+            let folder = folder.clone();
+            let closed = closed.clone();
+            let end = end.clone();
             supervisor::spawn("catch-up", Duty::Auxiliary, move || {
                 threads::lower_priority();
                 catch_up::run(&live, folder, &closed);
@@ -191,7 +193,8 @@ impl Recorder {
 
     /// Records changes until the history is closed.
     async fn record(&mut self, is_logged: &mut bool) -> io::Result<()> {
-        let (folder, clock) = (self.folder.clone(), &self.board.clock);
+        let folder = self.folder.clone();
+        let clock = &self.board.clock;
         let (mut writer, known_until) =
             HistoryWriter::open(&folder.path, folder.most, clock.read().steady())?;
         let skew = dated_files(&folder.path)?.last().map_or(0, |last| last.skew);
@@ -244,8 +247,10 @@ impl Recorder {
 
     /// Switches to the new setting after a step of the wall clock, without losing an event.
     fn follow_step(&mut self, new: ClockSetting, writer: &mut HistoryWriter) -> io::Result<()> {
-        let (old, moment) = (std::mem::replace(&mut self.setting, new), clock::monotonic());
-        let (before, at) = (old.wall(moment), new.wall(moment));
+        let old = std::mem::replace(&mut self.setting, new);
+        let moment = clock::monotonic();
+        let before = old.wall(moment);
+        let at = new.wall(moment);
         if new.skew == old.skew {
             return writer.write(&self.begin(at, before, None)?);
         }
@@ -293,7 +298,8 @@ impl Recorder {
         }
         let mut records = Vec::new();
         while let Some(event) = backlog.pop() {
-            let (mut past, time) = (PastEvent::from(&*event), self.setting.wall(event.at));
+            let mut past = PastEvent::from(&*event);
+            let time = self.setting.wall(event.at);
             // The clock was stepped between the event and now.
             if past.time.abs_diff(time) >= clock::MIN_STEP_MS {
                 past.time = time;
@@ -419,7 +425,8 @@ fn unlisted(unwell: &HashMap<Subject, State>, fleet: &Fleet, until: u64) -> Vec<
     let events = unwell.iter().filter_map(|(subject, &state)| {
         let target = subject.target();
         let list = fleet.unread_list_of(&target.group)?;
-        let (change, time) = ([Some(State::Pending), Some(state)], until.saturating_sub(1));
+        let change = [Some(State::Pending), Some(state)];
+        let time = until.saturating_sub(1);
         let event = || PastEvent::with_text(0, time, subject, change, &list.to_string());
         fleet.find(target).is_none().then(event)
     });

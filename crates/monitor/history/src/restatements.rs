@@ -55,7 +55,8 @@ impl Restatement {
 
     /// Returns the event. `fleet` is that of the overview.
     pub fn event(&self, fleet: &Fleet) -> Option<PastEvent> {
-        let (id, time) = (self.id, self.time);
+        let id = self.id;
+        let time = self.time;
         match &self.content {
             Content::Event(event) => Some(PastEvent { id, ..PastEvent::clone(event) }),
             Content::Verdict(target, service, state, cause) => {

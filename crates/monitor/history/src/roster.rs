@@ -101,10 +101,12 @@ impl Listing {
         let since = if open.is_none() && self.maintenance.is_none() { 0 } else { now };
         let (begun, snapshot) =
             open.as_ref().map_or((now, None), |open| (open.begun, open.snapshot));
-        let (mut times, mut ended) = (vec![None; self.fleet.targets.len()], Vec::new());
+        let mut times = vec![None; self.fleet.targets.len()];
+        let mut ended = Vec::new();
         let mut finder = TargetFinder::new(self.fleet.clone());
         for span in open.into_iter().flat_map(|open| open.spans) {
-            let (mut same_labels, mut left) = (BTreeSet::new(), String::new());
+            let mut same_labels = BTreeSet::new();
+            let mut left = String::new();
             for name in span.targets.lines() {
                 let stays = finder.find(&span.group, name).filter(|&index| {
                     let class = self.class(index);
@@ -160,7 +162,8 @@ impl Listing {
         let mut targets = targets.into_iter();
         lengths.into_iter().map(move |length| {
             let first = targets.as_slice()[0];
-            let (mut group, mut names) = ("", String::new());
+            let mut group = "";
+            let mut names = String::new();
             for target in (&mut targets).take(length).filter_map(|index| self.fleet.target(index)) {
                 group = &self.fleet.group_of(target).name;
                 // Writing to a string cannot fail.
@@ -199,7 +202,9 @@ impl Listing {
         let snapshot = known.snapshot.filter(|_| file.exists())?;
         let changed = self.fleet.changes_since(&before.fleet)?;
         let changed = Some(changed).filter(|changed| changed.len() <= MAX_APPENDED)?;
-        let (mut left, mut joined, mut times) = (Vec::new(), Vec::new(), Vec::new());
+        let mut left = Vec::new();
+        let mut joined = Vec::new();
+        let mut times = Vec::new();
         for index in changed {
             if before.class(index).is_some() && before.continued_in(self, index).is_none() {
                 left.push(index);

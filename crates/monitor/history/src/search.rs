@@ -49,7 +49,8 @@ pub fn find(
 
 /// Merges two lists of events that are each newest first, and keeps the order within each list.
 pub fn merge(newer: Vec<PastEvent>, other: Vec<PastEvent>) -> Vec<PastEvent> {
-    let (mut merged, mut other) = (Vec::new(), other.into_iter().peekable());
+    let mut merged = Vec::new();
+    let mut other = other.into_iter().peekable();
     for event in newer {
         while let Some(copy) = other.next_if(|next| next.is_copy() && next.time > event.time) {
             merged.push(copy);

@@ -71,7 +71,8 @@ impl Cutter {
 
     /// Notes that recording resumed `at` this time, after which the record restates all open problems.
     pub fn resume(&mut self, at: u64) {
-        (self.position, self.resumed) = (self.position.max(at), at);
+        self.position = self.position.max(at);
+        self.resumed = at;
         if self.position <= self.time.start {
             self.before = OpenProblems::default();
         }
@@ -88,7 +89,8 @@ impl Cutter {
             || event.time.max(self.resumed) < self.time.end && is_explanation(&event)
         {
             if event.time < self.time.start {
-                (event.id, event.time) = (0, self.time.start);
+                event.id = 0;
+                event.time = self.time.start;
                 event.from = event.from.map(|_| State::Pending);
             }
             self.events.push(event);
@@ -150,7 +152,8 @@ impl<C> Splice<C> {
 
     pub fn push_gap(&mut self, gap: Range<u64>) {
         self.advance(gap.start);
-        (self.own, self.own_gap_end) = (OpenProblems::default(), gap.end);
+        self.own = OpenProblems::default();
+        self.own_gap_end = gap.end;
         if self.hidden_until.is_none() {
             self.emit_own_gap(gap.start);
         }

@@ -96,7 +96,9 @@ fn availability(
     folder: &Path,
     window: Range<u64>,
 ) -> io::Result<HashMap<String, Availability>> {
-    let (snapshot, now, mut all) = (live.snapshot(), window.end, HashMap::new());
+    let snapshot = live.snapshot();
+    let now = window.end;
+    let mut all = HashMap::new();
     let history = FleetHistory::read(folder, &snapshot, &window, now)?;
     for Cohort { targets, periods } in history.cohorts(&snapshot) {
         for number in targets {
@@ -254,7 +256,8 @@ fn target_counts_since_it_is_configured_and_only_while_the_monitor_runs() {
     until(path, 1);
     history.close();
     // It ran for an hour, until a minute ago.
-    let (now, minute) = (now(), 60_000);
+    let now = now();
+    let minute = 60_000;
     let start = Record::Start { at: now - 61 * minute, known_until: 0 };
     let dead = PastEvent {
         id: 1,
@@ -315,7 +318,8 @@ fn next_page_needs_no_newer_files() {
         find(path, file, 0..u64::MAX, most, is_older).unwrap()
     };
     let all = page(u64::MAX, u64::MAX, usize::MAX).events;
-    let (mut file, mut found) = (Some(u64::MAX), Vec::<PastEvent>::new());
+    let mut file = Some(u64::MAX);
+    let mut found = Vec::<PastEvent>::new();
     while let Some(newest) = file {
         for newer in files(path).unwrap().iter().filter(|old| old.begun > newest) {
             fs::remove_file(newer.to_string()).unwrap();

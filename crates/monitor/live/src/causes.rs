@@ -42,7 +42,8 @@ mod tests {
 
     #[test]
     fn names_are_kept_until_the_next_verdict() {
-        let (causes, target) = (Causes::default(), TargetIndex(3));
+        let causes = Causes::default();
+        let target = TargetIndex(3);
         let full = Cause::ReachedFrom([Arc::from("db-1")].into());
         let short = || Cause::ReachedFrom(Arc::default());
         causes.set(target, &full);

@@ -94,7 +94,8 @@ impl CheckFailures {
     pub fn feed(&self) -> NoteFeed<'_> {
         let mut known = self.lock();
         known.feeds += 1;
-        let (number, keys) = (known.feeds, known.observed.keys().copied().collect());
+        let number = known.feeds;
+        let keys = known.observed.keys().copied().collect();
         known.unread.insert(number, (keys, Vec::new()));
         NoteFeed { board: self, number }
     }

@@ -139,9 +139,11 @@ fn write(
         services::write(&mut text, snapshot)?;
         services::write_by_name(&mut text, overview)?;
     }
-    let (identity, now) = (snapshot.live.identity.id(), clock::unix_millis() / 1000);
+    let identity = snapshot.live.identity.id();
+    let now = clock::unix_millis() / 1000;
     if has_alerts {
-        let (name, services) = ("heartprobe_services", overview.services_by_state());
+        let name = "heartprobe_services";
+        let services = overview.services_by_state();
         text.family(name, "gauge", "Services by group and state.");
         by_state(&mut text, name, &overview.fleet, &services)?;
         beats(&mut text, received)?;
@@ -195,7 +197,8 @@ fn shown(fleet: &Fleet) -> impl Iterator<Item = (usize, &Group)> {
 }
 
 fn targets_by_state(text: &mut Text<'_>, overview: &Overview<'_>) -> io::Result<()> {
-    let (fleet, own) = (&overview.fleet, &overview.own);
+    let fleet = &overview.fleet;
+    let own = &overview.own;
     let name = "heartprobe_targets";
     text.family(name, "gauge", "Targets by group and state.");
     by_state(text, name, fleet, &overview.targets_by_state())?;

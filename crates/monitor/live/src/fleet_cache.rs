@@ -30,7 +30,8 @@ mod tests {
 
     #[test]
     fn value_is_computed_once_for_each_fleet() {
-        let (cache, first) = (FleetCache::default(), Arc::default());
+        let cache = FleetCache::default();
+        let first = Arc::default();
         assert_eq!([1, 2].map(|value| *cache.get(&first, || value)), [1, 1]);
         drop(first);
         assert_eq!(*cache.get(&Arc::default(), || 3), 3);

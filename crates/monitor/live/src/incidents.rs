@@ -165,7 +165,8 @@ impl IncidentBoard {
 
     /// Returns what other monitors should know: the open incidents, and the end of those that they may hold open.
     pub fn announcements(&self) -> Vec<Arc<Incident>> {
-        let (current, heard) = (self.current(), self.heard());
+        let current = self.current();
+        let heard = self.heard();
         let ended = current.ended().filter(|incident| {
             let is_open_elsewhere = heard
                 .get(&incident.headline.id)
@@ -218,7 +219,8 @@ impl IncidentBoard {
     /// Notes the record of an incident that has ended on another monitor.
     pub fn hear_ended(&self, mut incident: Incident) {
         incident.headline.upgrade();
-        let (current, mut missed) = (self.current(), self.missed());
+        let current = self.current();
+        let mut missed = self.missed();
         if current.lacks_end_of(&incident) && missed.len() < RECENT {
             missed.insert(incident.headline.id.clone(), incident.into());
         }
@@ -227,7 +229,8 @@ impl IncidentBoard {
     /// Completes the incidents that a step of the tracker has `ended` with those that ended while this monitor was away. One that
     /// is still `open` here waits until the tracker ends it.
     pub fn add_missed(&self, open: &[Arc<Incident>], ended: &mut Vec<Arc<Incident>>) {
-        let (current, mut missed) = (self.current(), self.missed());
+        let current = self.current();
+        let mut missed = self.missed();
         for incident in ended.iter_mut() {
             let end = incident.headline.ended.unwrap_or_default();
             let late = Some(end.saturating_sub(LATE_END.as_millis() as u64));

@@ -40,7 +40,8 @@ impl Leadership {
 
     /// Returns the view of a monitor outside of a cluster, which always leads.
     pub fn alone() -> Self {
-        let (token, until) = (None, BootTime(u64::MAX));
+        let token = None;
+        let until = BootTime(u64::MAX);
         Self { leader: None, own: Some(Term { token, until }), stands_in: false, backup_place: 0 }
     }
 

@@ -196,7 +196,8 @@ impl Maintenance {
     /// Sets the windows of the configuration. They are neither saved nor sent to other monitors.
     pub fn configure(&self, windows: MaintenanceWindows) {
         let mut calendar = self.calendar();
-        (calendar.configured, calendar.valid) = (windows, None);
+        calendar.configured = windows;
+        calendar.valid = None;
     }
 
     /// Returns whether the configuration has a window with this id.
@@ -261,8 +262,9 @@ impl Maintenance {
         longest_first.sort_by_key(|window| {
             std::cmp::Reverse((window.service().is_none(), window.is_until_up(), window.until))
         });
-        let (mut search, mut taken, mut targets) =
-            (TargetSearch::new(fleet), TargetSet::default(), HashMap::new());
+        let mut search = TargetSearch::new(fleet);
+        let mut taken = TargetSet::default();
+        let mut targets = HashMap::new();
         let worsened =
             search.with_keys(&self.worsened.lock().unwrap_or_else(PoisonError::into_inner));
         for window in longest_first {

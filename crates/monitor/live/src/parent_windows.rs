@@ -56,7 +56,8 @@ pub struct CutBoard(ArcSwap<Cuts>);
 impl CutBoard {
     /// Follows the verdicts at `now`. Returns whether a cover has begun, changed or ended.
     pub fn update(&self, overview: &Overview<'_>, now: Moment) -> bool {
-        let (before, fleet) = (self.0.load(), &overview.fleet);
+        let before = self.0.load();
+        let fleet = &overview.fleet;
         let mut cuts = before.recent.clone();
         cuts.retain(|_, cut| now < cut.last_seen + GRACE);
         for cut in cuts.values_mut() {
@@ -172,7 +173,9 @@ impl Tally {
 
 /// Returns the parents that have cut off their hosts, and [`ParentWindows::detection`].
 fn cutting_parents(overview: &Overview<'_>) -> (Vec<TargetIndex>, Duration) {
-    let (fleet, mut known, mut detection) = (&overview.fleet, BTreeMap::new(), Duration::ZERO);
+    let fleet = &overview.fleet;
+    let mut known = BTreeMap::new();
+    let mut detection = Duration::ZERO;
     let blocked: Vec<_> = (0..fleet.classes.len())
         .take_while(|_| !overview.maintenance.is_empty())
         .map(|class| blockers(overview, ClassIndex(class as u16), &mut known))
@@ -183,7 +186,8 @@ fn cutting_parents(overview: &Overview<'_>) -> (Vec<TargetIndex>, Duration) {
     let mut by_class = vec![Tally::default(); blocked.len()];
     for (host, target) in fleet.iter().filter(|(_, target)| !blocked[target.class.get()].is_empty())
     {
-        let (tally, verdict) = (&mut by_class[target.class.get()], overview.verdict(host));
+        let tally = &mut by_class[target.class.get()];
+        let verdict = overview.verdict(host);
         match verdict.state() {
             // A host is dead only if it was silent while its parent answered.
             State::Dead => {}
@@ -218,7 +222,8 @@ fn blockers(
     class: ClassIndex,
     known: &mut BTreeMap<usize, BTreeSet<TargetIndex>>,
 ) -> BTreeSet<TargetIndex> {
-    let (fleet, mut all) = (&overview.fleet, BTreeSet::new());
+    let fleet = &overview.fleet;
+    let mut all = BTreeSet::new();
     for &parent in fleet.parents(class) {
         let Some(above) = parent.and_then(|parent| Some(fleet.target(parent)?.class)) else {
             return BTreeSet::new();

@@ -89,7 +89,8 @@ pub fn cause_with_service(
     probe: Probe,
     services: impl Iterator<Item = (Verdict, Arc<str>)>,
 ) -> Cause {
-    let (mut reason, mut all_dead) = (None, Vec::new());
+    let mut reason = None;
+    let mut all_dead = Vec::new();
     let cause = verdict.cause(|is_beating| {
         let rank = |(service, _): &(Verdict, Arc<str>)| {
             let fits = match (is_beating, service.state()) {
@@ -181,7 +182,8 @@ impl Snapshot<'_> {
             Detail::All => None,
             Detail::Groups => Some(Vec::new()),
             Detail::Exceptions => {
-                let (live, len) = (self.live, self.fleet.targets.len());
+                let live = self.live;
+                let len = self.fleet.targets.len();
                 let flapping: Vec<_> = self.flapping.iter().map(|row| TargetIndex(row.0)).collect();
                 // In a start, all targets are pending.
                 let mut unwell = live.published.verdicts.other_than_up(len);
@@ -240,7 +242,8 @@ impl<'a> ServiceReading<'a> {
 
     /// Returns the length of the restart that it has announced, counted from its last beat.
     pub fn restart_time(&self) -> Option<Duration> {
-        let (sessions, beat) = (&self.snapshot.live.observed.sessions, self.row.newest_beat());
+        let sessions = &self.snapshot.live.observed.sessions;
+        let beat = self.row.newest_beat();
         let details = (sessions.is_heard(self.index)).then(|| sessions.details(self.index))?;
         details.restart.until(beat.seq).0.checked_sub(beat.at).map(Duration::from_nanos)
     }
@@ -272,7 +275,8 @@ impl<'a> TargetReading<'a> {
     /// Reads a target; `None` if there is none with this number.
     #[inline]
     pub(super) fn new(snapshot: &'a Snapshot<'a>, index: TargetIndex) -> Option<Self> {
-        let (table, verdicts) = (&snapshot.live.observed.table, &snapshot.live.published.verdicts);
+        let table = &snapshot.live.observed.table;
+        let verdicts = &snapshot.live.published.verdicts;
         let target = snapshot.fleet.target(index)?;
         Some(Self {
             index,
@@ -323,7 +327,8 @@ impl<'a> TargetReading<'a> {
 
     /// As for valid heartbeats, the address counts only if the claimed name is no other host's.
     fn sends_with_wrong_key(&self) -> bool {
-        let (wrong_keys, now) = (&self.observed().wrong_keys, self.snapshot.at);
+        let wrong_keys = &self.observed().wrong_keys;
+        let now = self.snapshot.at;
         let name = (self.services().next()).map(|service| service.service.identity[0]);
         let claimed = || wrong_keys.name_at(self.target.address?.ip(), now);
         name.is_some_and(|name| wrong_keys.has_name(name, now))

@@ -54,7 +54,8 @@ impl ServiceCounts {
     }
 
     fn add_not_up(&mut self, verdict: Verdict, failure: Option<&CheckFailure>, hosts: u64) {
-        let (verdict, reason) = (verdict.at(Moment(0)), failure.map(CheckFailure::reason));
+        let verdict = verdict.at(Moment(0));
+        let reason = failure.map(CheckFailure::reason);
         let alike = self.not_up.iter_mut().find(|alike| {
             alike.verdict == verdict && alike.failure.as_ref().map(CheckFailure::reason) == reason
         });
@@ -71,7 +72,8 @@ impl ServiceCounts {
 impl Overview<'_> {
     /// Counts services by group and state.
     pub fn services_by_state(&self) -> CountsByState {
-        let (fleet, up) = (&self.fleet, State::Up as usize);
+        let fleet = &self.fleet;
+        let up = State::Up as usize;
         let sizes = self.own.live.services_per_group.get(fleet, || {
             let mut sizes = vec![0; fleet.groups.len()];
             let groups = fleet.services().filter_map(|(_, service)| group_of(fleet, service));

@@ -262,7 +262,8 @@ impl Snapshot<'_> {
 
     /// Counts the targets that are not in maintenance.
     pub fn by_state(&self) -> CountsByState {
-        let (live, excluded): (_, Vec<_>) = (self.live, self.maintenance.keys().copied().collect());
+        let live = self.live;
+        let excluded: Vec<_> = self.maintenance.keys().copied().collect();
         live.own_counter.count(&self.fleet, &live.published.verdicts, &excluded)
     }
 }

@@ -67,7 +67,8 @@ impl ClusterView {
 
     /// Describes the groups that at least half of the heard monitors list differently from this one.
     pub fn differing_lists(&self) -> BTreeMap<FaultSubject, String> {
-        let (members, own) = (self.members.borrow().clone(), self.membership.own);
+        let members = self.members.borrow().clone();
+        let own = self.membership.own;
         let heard = members.iter().filter(|member| member.is_heard()).count();
         let groups = list_differences::by_group(&members, own).into_iter();
         let outvoted = groups.filter(|(_, peers)| 2 * peers.len() >= heard);

@@ -99,7 +99,8 @@ impl ClusterVerdicts {
         command: impl Fn(ProberCommand) + Send + 'static,
     ) -> anyhow::Result<Self> {
         let names: Vec<_> = membership.members.iter().map(|member| member.name.clone()).collect();
-        let (own, rules) = (membership.own, membership.rules);
+        let own = membership.own;
+        let rules = membership.rules;
         let begin = if membership.is_standby { Agreement::standby } else { Agreement::new };
         let agreement = begin(&membership.identities(), own, rules);
         let cluster_metrics = ClusterMetrics::new(metrics, &names, own);
@@ -211,7 +212,8 @@ impl ClusterVerdicts {
 
     /// Shares and learns the matched names at the addresses that a new fleet lists twice.
     fn follow_names(&mut self) {
-        let (agreement, names) = (&self.agreement, &mut self.matched_names);
+        let agreement = &self.agreement;
+        let names = &mut self.matched_names;
         for &number in self.causes.keys() {
             names.share(number, agreement.own_opinion(number));
         }
@@ -235,7 +237,8 @@ impl ClusterVerdicts {
 
     /// Returns whether this monitor hears its peers for the first time.
     fn joins(&mut self, now: Moment) -> bool {
-        let (heard, all) = (self.agreement.heard(now), self.names.len());
+        let heard = self.agreement.heard(now);
+        let all = self.names.len();
         let is_enough = |end: &mut Moment| heard == all || heard > all / 2 && now >= *end;
         self.joining.take_if(is_enough).is_some()
     }
@@ -380,7 +383,8 @@ impl ClusterVerdicts {
         {
             return (*state, cause.clone(), false);
         }
-        let (opinions, own) = (opinions.counted(before), self.agreement.own_opinion(number));
+        let opinions = opinions.counted(before);
+        let own = self.agreement.own_opinion(number);
         let own_cause = || self.causes.get(&number).cloned();
         let is_service = number as usize >= self.first_service;
         let (state, cause) = self.conclude(opinions, is_service, before, own, own_cause);
@@ -400,7 +404,8 @@ impl ClusterVerdicts {
     fn note_veto(&self, key: u64, opinions: VoteCount, before: State, now: Moment) {
         self.vetoes.update(key, |last| {
             let veto = Veto::among(opinions, self.agreement.rules(), last.is_some())?;
-            let (number, peers) = (self.find(key), self.votes_elsewhere(key, now));
+            let number = self.find(key);
+            let peers = self.votes_elsewhere(key, now);
             let peers = peers.into_iter().map(|(monitor, _)| monitor);
             let cause = number.and_then(|number| self.causes.get(&number));
             let was_down = !before.is_up() && before != State::Critical;

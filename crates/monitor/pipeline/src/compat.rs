@@ -28,8 +28,10 @@ pub const SCHEDULED_PINGS: &str = "\0";
 /// After a kill, releases up to 0.9.0 could otherwise declare a working service dead: they would
 /// not know of an announced restart, the end of a silence, or a daily heartbeat.
 pub fn digest_of_sessions(live: &Live, fleet: &Fleet) -> u64 {
-    let (sessions, rows) = (&live.observed.sessions, live.observed.table.rows());
-    let (mut digest, now) = (DefaultHasher::new(), clock::monotonic());
+    let sessions = &live.observed.sessions;
+    let rows = live.observed.table.rows();
+    let mut digest = DefaultHasher::new();
+    let now = clock::monotonic();
     for (index, service) in fleet.iter().flat_map(|(host, _)| fleet.services_of(host)) {
         let newest = sessions.row(rows, index).newest_beat();
         let is_long = service.policy.limits(newest.session).is_long_session();

@@ -154,7 +154,8 @@ impl IncidentDriver {
         locale: Locale,
         earlier: EarlierIncidents,
     ) -> io::Result<Self> {
-        let (EarlierIncidents { open, ended }, board) = (earlier, &live.incidents);
+        let EarlierIncidents { open, ended } = earlier;
+        let board = &live.incidents;
         let has_state = open.is_some();
         let readable_by = open.as_ref().map(|open| open.readable_by);
         let readable_by = *(board.readable_by).get_or_init(|| readable_by.unwrap_or_default());
@@ -196,7 +197,9 @@ impl IncidentDriver {
     /// Runs until the monitor stops. `overdue` is the read that the tracker has not waited for.
     fn run(mut self, stopped: &mpsc::Receiver<Infallible>, mut overdue: IncidentReading) {
         threads::yield_to_probers();
-        let (mut seen, mut busy_until, mut idle_until) = (0, Instant::now(), Instant::now());
+        let mut seen = 0;
+        let mut busy_until = Instant::now();
+        let mut idle_until = Instant::now();
         let mut pause = PauseWait::new(clock::boot_time());
         while supervisor::receive(stopped, BUSY_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
             overdue.discard_late();
@@ -206,7 +209,8 @@ impl IncidentDriver {
             {
                 continue;
             }
-            let (sequence, began) = (self.live.whole_events().sequence(), Instant::now());
+            let sequence = self.live.whole_events().sequence();
+            let began = Instant::now();
             let is_busy = seen != sequence || self.tracker.is_waiting() || self.gray.is_restoring();
             if began >= if is_busy { busy_until } else { idle_until } {
                 self.step();
@@ -261,14 +265,17 @@ impl IncidentDriver {
     fn step(&mut self) {
         // Before the fleet is read, which may be empty until the monitor is ready.
         let role = self.role();
-        let (board, now, time) = (&self.live.incidents, clock::monotonic(), clock::unix_millis());
+        let board = &self.live.incidents;
+        let now = clock::monotonic();
+        let time = clock::unix_millis();
         let fitness = &self.metrics.fitness;
         fitness.set_tracking(role != Role::Unable);
         let may_lose_reports = fitness.has(Unfit::LinkDown) || fitness.has(Unfit::ReceiveOverflow);
         for extension in self.live.extensions.all().iter() {
             extension.set_able_to_judge(time, role != Role::Unable && !may_lose_reports);
         }
-        let (mut overview, settings) = (self.live.overview(), board.settings.load_full());
+        let mut overview = self.live.overview();
+        let settings = board.settings.load_full();
         self.vetoes.overrule(&mut overview);
         let cuts = self.live.extensions.board::<CutBoard>();
         if cuts.update(&overview, now) {
@@ -297,7 +304,8 @@ impl IncidentDriver {
             FULL_READ_INTERVAL
         };
         if self.last_full_read.elapsed() >= interval {
-            (self.finder, self.last_full_read) = (ChangeFinder::default(), Instant::now());
+            self.finder = ChangeFinder::default();
+            self.last_full_read = Instant::now();
         }
         if role == Role::Unable {
             // The tracker reads nothing now, so it must read everything afterwards.
@@ -337,7 +345,8 @@ impl IncidentDriver {
 
 fn log(changes: &Changes) {
     for incident in &changes.opened {
-        let (id, summary) = (&incident.headline.id, &incident.summary);
+        let id = &incident.headline.id;
+        let summary = &incident.summary;
         if incident.headline.severity == Severity::Info {
             tracing::info!(incident = %id, "incident opened: {summary}");
         } else {

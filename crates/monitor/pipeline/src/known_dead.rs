@@ -56,10 +56,10 @@ impl KnownDead {
         }
         let overview = live.overview();
         let fleet = &overview.fleet;
-        let (paging, groups) =
-            (live.incidents.paging.load(), LazyCell::new(|| working_groups(&overview)));
-        let (mut up, mut parked) =
-            (HashMap::<&str, HashSet<u64>>::new(), BTreeMap::<_, Vec<_>>::new());
+        let paging = live.incidents.paging.load();
+        let groups = LazyCell::new(|| working_groups(&overview));
+        let mut up = HashMap::<&str, HashSet<u64>>::new();
+        let mut parked = BTreeMap::<_, Vec<_>>::new();
         for window in windows.iter().filter(|window| window.is_until_up()) {
             for &key in window.list.iter().flat_map(|list| &list.keys) {
                 // The old key of a host that has moved would hide an outage after it moves back.
@@ -174,7 +174,8 @@ mod tests {
 
     #[test]
     fn each_host_leaves_for_good_when_it_and_its_services_are_up() {
-        let ((live, now), mut known_dead) = (all_known_dead(), KnownDead::default());
+        let (live, now) = all_known_dead();
+        let mut known_dead = KnownDead::default();
         let mut after = |host, state| {
             let verdict = Verdict::new(state, &Cause::Answers, now);
             live.published.verdicts.set(TargetIndex(host), verdict);
@@ -194,7 +195,8 @@ mod tests {
 
     #[test]
     fn host_that_recovers_in_another_group_leaves_its_list() {
-        let ((live, now), mut known_dead) = (all_known_dead(), KnownDead::default());
+        let (live, now) = all_known_dead();
+        let mut known_dead = KnownDead::default();
         known_dead.release(&live, now);
         let fleet = live.whole_fleet();
         let mut moved = (*fleet).clone();
@@ -215,7 +217,8 @@ mod tests {
 
     #[test]
     fn verdict_from_before_the_window_counts_after_the_detection_time() {
-        let ((live, now), mut known_dead) = (all_known_dead(), KnownDead::default());
+        let (live, now) = all_known_dead();
+        let mut known_dead = KnownDead::default();
         for (seconds, expected) in [(0, &[0, 1, 3, 4][..]), (16, &[0, 1, 3, 4]), (21, &[3, 4])] {
             known_dead.release(&live, now + seconds * SECOND);
             assert_eq!(listed(&live), expected, "after {seconds} s");

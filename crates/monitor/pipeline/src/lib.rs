@@ -219,7 +219,8 @@ impl Monitor {
             command,
         )?;
         let share = cluster.share();
-        let (metrics, live) = (&self.metrics, self.live.clone());
+        let metrics = &self.metrics;
+        let live = self.live.clone();
         let (view, candidacy) =
             ClusterView::start(membership, cluster.members(), metrics, live, self.reports.clone())?;
         cluster.follow_leader(candidacy.leadership());
@@ -275,7 +276,8 @@ impl Monitor {
 
     fn start_next(&mut self, cpu: Option<u32>) -> anyhow::Result<()> {
         let number = self.probers.len() as u8;
-        let (counters, metrics) = (self.counters.clone(), self.metrics.clone());
+        let counters = self.counters.clone();
+        let metrics = self.metrics.clone();
         let sockets = SocketEngine::open_next(self.settings, number, counters, metrics);
         let sockets = sockets.context("opening the sockets of another prober")?;
         let connections = ConnectionEngine::new(

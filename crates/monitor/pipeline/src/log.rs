@@ -106,7 +106,8 @@ impl ChangeLog {
         let new_unknown = all - std::mem::replace(&mut self.counted_unknown, all);
         self.unknown.count += new_unknown;
         let mut lines = 0;
-        let (mut seen, changes) = (0, new + new_unknown);
+        let mut seen = 0;
+        let changes = new + new_unknown;
         while seen < changes {
             match self.events.try_recv() {
                 Ok(event) if is_logged(event.from, event.to) && !event.is_flapping => {

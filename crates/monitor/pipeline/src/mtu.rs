@@ -138,7 +138,8 @@ impl Checks {
 
     /// Returns a target's address and configured MTU, unless it is down or lossy, which would falsify the check.
     fn subject(&self, fleet: &Fleet, index: TargetIndex) -> Option<(SocketAddr, u16)> {
-        let (target, states) = (fleet.target(index)?, &self.live.observed.target_states);
+        let target = fleet.target(index)?;
+        let states = &self.live.observed.target_states;
         let class = fleet.class_of(target);
         let answers =
             class.pinged && states.get(index).state.is_up() && !states.loss(index).is_lossy();
@@ -176,7 +177,8 @@ impl Checks {
         let Some(class) = fleet.target(target).map(|target| fleet.class_of(target)) else {
             return;
         };
-        let ((to, _), size) = (trial.subject, trial.search.size());
+        let (to, _) = trial.subject;
+        let size = trial.search.size();
         let probe = class.probe.datagram().unwrap_or_default();
         match self.pings.send(target, probe, (to, &class.egress), size, &self.settings) {
             Ok(()) => {

@@ -206,7 +206,8 @@ impl Suspects {
             tracing::warn!(scope = failure.scope.name(), name = failure.name, "{failure}");
         }
         for ended in only_in(&before, &failures) {
-            let (scope, name) = (ended.scope.name(), &ended.name);
+            let scope = ended.scope.name();
+            let name = &ended.name;
             tracing::info!(scope, name, "{scope} {name}: the mass failure is over");
         }
     }

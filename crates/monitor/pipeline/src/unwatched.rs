@@ -126,7 +126,8 @@ fn keep_restored(
 
 #[test]
 fn ids_of_findings_are_kept_only_at_the_start() {
-    let (live, mut ids) = (heartprobe_live::testing::sample().live, HashSet::new());
+    let live = heartprobe_live::testing::sample().live;
+    let mut ids = HashSet::new();
     for (id, age) in [("empty/a", Duration::ZERO), ("empty/b", UNWATCHED_AFTER)] {
         let finding = Finding::unwatched(id, Severity::Warning, String::new(), 0);
         keep_restored(&live, age, &mut ids, &mut vec![finding]);

@@ -210,7 +210,8 @@ mod tests {
         let (end, ended) = mpsc::channel();
         let endless = move || {
             let live = heartprobe_live::testing::sample().live;
-            let (overview, matcher) = (live.overview(), selection::TargetMatcher::default());
+            let overview = live.overview();
+            let matcher = selection::TargetMatcher::default();
             let targets: Vec<_> = overview.fleet.iter().collect();
             let mut found = matcher.filter(&overview, targets.into_iter().cycle());
             begin.send(found.next()).unwrap();

@@ -110,8 +110,12 @@ fn respond(file: &str, message: impl FnOnce(&str) -> Option<Message>) -> Respons
 
 fn draw(name: &str, text: &str, colour: &str) -> String {
     let [left, right] = [name, text].map(width);
-    let (all, left_text, right_text) = (left + right, left - 12, right - 12);
-    let (begin, name, text) = (left + 6, escape(name), escape(text));
+    let all = left + right;
+    let left_text = left - 12;
+    let right_text = right - 12;
+    let begin = left + 6;
+    let name = escape(name);
+    let text = escape(text);
     // The browser fits the text into the width, whatever its font is.
     format!(
         r##"<svg xmlns="http://www.w3.org/2000/svg" width="{all}" height="20" role="img" aria-label="{name}: {text}">

@@ -14,7 +14,9 @@ pub enum Coding {
 impl Coding {
     /// Returns gzip if the client accepts it and does not prefer plain text.
     pub fn best(headers: &HeaderMap) -> Self {
-        let (mut gzip, mut any, mut identity) = (None, None, None);
+        let mut gzip = None;
+        let mut any = None;
+        let mut identity = None;
         let accepted = headers.get_all(header::ACCEPT_ENCODING).iter();
         let accepted = accepted.filter_map(|value| value.to_str().ok());
         for item in accepted.flat_map(|value| value.split(',')) {

@@ -128,7 +128,8 @@ impl Page {
         let files = FILES.iter().chain(views.iter().flat_map(|view| view.files));
         let mut files: HashMap<_, _> =
             files.map(|&(name, content)| (name, content.into())).collect();
-        let (mut tabs, mut exports) = (String::new(), String::new());
+        let mut tabs = String::new();
+        let mut exports = String::new();
         for View { name, title, is_optional, .. } in views {
             let hidden = if *is_optional { " hidden" } else { "" };
             // Writing to a string does not fail.

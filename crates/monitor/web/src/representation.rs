@@ -81,7 +81,8 @@ fn gzip(plain: &[u8]) -> io::Result<Bytes> {
 
 /// Sends answers as a [`Representation`], apart from streams and those that already are one.
 pub async fn represent(request: Request, next: Next) -> Response {
-    let (is_safe, headers) = (request.method().is_safe(), request.headers().clone());
+    let is_safe = request.method().is_safe();
+    let headers = request.headers().clone();
     let answer = next.run(request).await;
     let is_whole = answer.body().size_hint().exact().is_some();
     let is_represented = answer.headers().contains_key(header::ETAG);

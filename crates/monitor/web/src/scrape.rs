@@ -36,7 +36,8 @@ pub struct UnknownPart<'a>(pub &'a str);
 
 /// Reads the parameter `collect[]`, which can be repeated, as for Prometheus' node exporter.
 pub fn selected_part(parameters: &[(String, String)]) -> Result<ScrapePart, UnknownPart<'_>> {
-    let (mut alerts, mut details) = (false, false);
+    let mut alerts = false;
+    let mut details = false;
     for (_, value) in parameters.iter().filter(|(name, _)| name == "collect[]") {
         match value.as_str() {
             "alerts" => alerts = true,
@@ -130,7 +131,8 @@ impl Chunks {
     /// Waits until the client reads more. Meanwhile, other scrapes can be written.
     fn wait(&mut self, chunk: Bytes) -> io::Result<()> {
         let places = self.place.take().map(|place| place.semaphore().clone());
-        let (sender, stopped) = (&self.sender, &mut self.stopped);
+        let sender = &self.sender;
+        let stopped = &mut self.stopped;
         let taken = async {
             sender.send(chunk).await.ok()?;
             places?.acquire_owned().await.ok()

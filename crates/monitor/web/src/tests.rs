@@ -384,7 +384,8 @@ fn scrapes_are_answered_while_hundreds_try_passwords() {
         server.access.send_replace(Arc::new(access));
     };
     allow("sesame");
-    let (address, tried) = (server.address, Arc::new(AtomicU64::new(0)));
+    let address = server.address;
+    let tried = Arc::new(AtomicU64::new(0));
     let attackers = Runtime::new().unwrap();
     for _ in 0..300 {
         let tried = tried.clone();

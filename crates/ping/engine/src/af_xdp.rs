@@ -130,7 +130,8 @@ impl AfXdpEngine {
         let mut socket = queue.lock();
         // Withdrawn frames may still occupy the ring.
         let mut result = self.flush(&mut socket);
-        let (at, first) = (clock::monotonic(), departures.len());
+        let at = clock::monotonic();
+        let first = departures.len();
         let mut frames = Vec::with_capacity(batch.targets.len());
         for &(target, ref hop) in &batch.targets {
             let Some(frame) = batch.frame(target, hop) else {

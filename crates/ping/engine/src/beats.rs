@@ -121,7 +121,9 @@ impl BeatSockets {
         self.last_read = 0;
         for ready in self.watch.ready()? {
             let BeatChannel { socket, answers } = &mut self.channels[ready.position];
-            let (counters, metrics, forged) = (&self.counters, &self.metrics, &mut self.forged);
+            let counters = &self.counters;
+            let metrics = &self.metrics;
+            let forged = &mut self.forged;
             let (until, lost) = read_batches(socket, &mut self.inbox, BATCH, 0, |batch| {
                 let batch: Vec<_> = batch.datagrams().collect();
                 let verify = |datagram| verify(datagram, keys);
@@ -180,7 +182,8 @@ fn arrival(datagram: &ReceivedDatagram<'_>, key: &Key) -> Arrival {
 }
 
 fn report_wrong_key(datagram: &ReceivedDatagram<'_>, senders: &WrongKeys, log: &mut LogLimit<()>) {
-    let (source, now) = (datagram.source.ip().to_canonical(), datagram.received);
+    let source = datagram.source.ip().to_canonical();
+    let now = datagram.received;
     if let Ok(packet) = Packet::from_bytes(datagram.bytes)
         && let Ok(beat) = packet.message()
     {

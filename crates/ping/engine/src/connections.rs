@@ -80,7 +80,8 @@ impl ConnectionEngine {
             return unreached;
         };
         let observed = self.recorder.observed.clone();
-        let (rows, at) = (observed.table.rows(), clock::monotonic());
+        let rows = observed.table.rows();
+        let at = clock::monotonic();
         for probe in [Probe::Tcp, Probe::Http] {
             let is_own =
                 |target: &mut TargetIndex| match fleet.classes[rows[*target].class().get()].probe {
@@ -101,7 +102,8 @@ impl ConnectionEngine {
                     unreached.push(target);
                     continue;
                 };
-                let (seq, to) = (row.open(), SocketAddr::new(address.ip(), port));
+                let seq = row.open();
+                let to = SocketAddr::new(address.ip(), port);
                 probes.push(DueProbe { target, seq, at, to, class: row.class() });
                 departures.push(Departure { target, seq, at, left: true });
             }

@@ -24,7 +24,9 @@ pub fn push(
     (TargetIndex(target), seq): (TargetIndex, u32),
     settings: &Settings,
 ) {
-    let (epoch, key, now) = (settings.epoch, &settings.keys[0], clock::monotonic().0);
+    let epoch = settings.epoch;
+    let key = &settings.keys[0];
+    let now = clock::monotonic().0;
     let ping = Message::ping(target, seq, epoch, now).encode(key);
     match probe {
         ProbeKind::Heartprobe => outbox.push_via(to, via, ping.to_bytes()),

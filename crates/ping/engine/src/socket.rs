@@ -176,7 +176,8 @@ impl SocketEngine {
         counters: Arc<ReceiveCounters>,
         metrics: Arc<MonitorMetrics>,
     ) -> io::Result<Self> {
-        let (mut channels, mut families) = (Vec::new(), <[Family; 2]>::default());
+        let mut channels = Vec::new();
+        let mut families = <[Family; 2]>::default();
         match (v4, v6) {
             (Err(error), Err(_)) => return Err(error),
             (v4, v6) => {
@@ -352,7 +353,8 @@ impl SocketEngine {
                     table.hosts()[target].set_interface(arrival);
                     if arrival != interface {
                         self.counters.count_replies(interface, replies);
-                        (interface, replies) = (arrival, 0);
+                        interface = arrival;
+                        replies = 0;
                     }
                     replies += 1;
                 }

@@ -146,7 +146,8 @@ impl Pages {
     ) -> Option<()> {
         // Another service may have had the identity.
         self.remove_service(identity);
-        let (key, service) = (DirectoryKey::of(identity), row.0 - self.first_service);
+        let key = DirectoryKey::of(identity);
+        let service = row.0 - self.first_service;
         let part = DIRECTORY_BOUNDS.partition_point(|&end| end <= service);
         lock(&self.directory).get(part)?.bucket(key).insert(key, (row, host))
     }

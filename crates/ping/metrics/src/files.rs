@@ -157,7 +157,8 @@ impl FileMetrics {
     pub fn set_problems(&self, problems: ListProblems) {
         for (id, list) in lock(&self.known).iter() {
             let is_current = list.is_flawless() && !problems.contains_key(id);
-            let (group, file) = (&*id.0, id.1.to_string_lossy());
+            let group = &*id.0;
+            let file = id.1.to_string_lossy();
             let successful = self.successful.with_label_values(&[group, &file]);
             successful.set(is_current.into());
         }
@@ -182,7 +183,8 @@ impl FileMetrics {
 
     /// Sets the lists of a source that have lost all their targets.
     pub fn set_emptied(&self, group: &str, source: u64, lists: Vec<EmptiedList>) {
-        let (mut all, id) = (lock(&self.emptied), (group.to_owned(), source));
+        let mut all = lock(&self.emptied);
+        let id = (group.to_owned(), source);
         if lists.is_empty() {
             all.remove(&id);
         } else {

@@ -321,7 +321,8 @@ mod tests {
             prober.set_fleet(Arc::new(fleet), steps);
             prober.change(Moment(0));
         };
-        let (row, check) = (&table.rows()[0], &table.hosts()[0]);
+        let row = &table.rows()[0];
+        let check = &table.hosts()[0];
         set_address(1);
         assert!(check.expects(short_identity("db-1")));
         check.set_matched(true);

@@ -257,7 +257,8 @@ impl Heartbeats {
         let mut known = ServiceSession::new(service, now);
         let row = sessions.row(rows, number);
         if sessions.is_heard(number) {
-            (known.epoch, known.details) = (sessions.epoch(number), sessions.details(number));
+            known.epoch = sessions.epoch(number);
+            known.details = sessions.details(number);
             known.resume(row, sessions.lost(number), now);
         } else {
             row.assign_service(service.identity);

@@ -110,7 +110,8 @@ impl Interruptions {
         let newest_first = (self.recent.iter().rev())
             .take_while(|interruption| interruption.until > since)
             .filter(|interruption| interruption.port.is_none() || interruption.port == port);
-        let (mut missed, mut end) = (0, now);
+        let mut missed = 0;
+        let mut end = now;
         for interruption in newest_first {
             missed += rhythm.beats_in(end.since(interruption.until));
             end = end.min(interruption.from);

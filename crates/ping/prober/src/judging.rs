@@ -191,7 +191,8 @@ impl Prober {
     }
 
     fn record_miss(&mut self, row: &Row, flight: PingInFlight, before: PingState) {
-        let (target, observed) = (flight.target, &self.context.observed);
+        let target = flight.target;
+        let observed = &self.context.observed;
         if before.missed == 0 {
             self.heartbeats.note_first_miss(target, flight.at);
         }
@@ -204,7 +205,8 @@ impl Prober {
     }
 
     fn record_answer(&mut self, row: &Row, flight: PingInFlight, before: PingState, now: Moment) {
-        let (target, observed) = (flight.target, &self.context.observed);
+        let target = flight.target;
+        let observed = &self.context.observed;
         let class = self.context.class(row);
         let has_loss = before.missed > 0 && self.was_alive(target, before, class);
         self.heartbeats.note_answer(target, flight.at, self.ports.needs_sockets(target));

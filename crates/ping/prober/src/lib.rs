@@ -115,7 +115,8 @@ impl Prober {
 
     /// Sets the links that targets are reached through, and the interface of each next hop.
     pub fn set_links(&mut self, links: Vec<Link>, interfaces: Arc<[InterfaceIndex]>) {
-        (self.context.links, self.context.interfaces) = (links, interfaces);
+        self.context.links = links;
+        self.context.interfaces = interfaces;
     }
 
     /// Sets all interfaces of this machine at `now`: pongs and beats can arrive by any of them.
@@ -143,16 +144,16 @@ impl Prober {
 
     /// Sends a service's newest beat to another monitor of the cluster, because the two disagree on whether the service has failed.
     pub fn tell_beat(&mut self, to: usize, service: ServiceIndex, now: Moment) {
-        let (rows, sessions) =
-            (self.context.observed.table.rows(), &self.context.observed.sessions);
+        let rows = self.context.observed.table.rows();
+        let sessions = &self.context.observed.sessions;
         let beat = self.heartbeats.newest_beat(service, rows, sessions, now);
         self.reports.extend(beat.map(|beat| Report::Beat { to, beat }));
     }
 
     /// Processes the newest beat of a service that another monitor has sent because of such a disagreement.
     pub fn hear_beat(&mut self, from: usize, beat: &HeardBeat, now: Moment) {
-        let (rows, sessions) =
-            (self.context.observed.table.rows(), &self.context.observed.sessions);
+        let rows = self.context.observed.table.rows();
+        let sessions = &self.context.observed.sessions;
         let newer = self.heartbeats.compare_beat(beat, rows, sessions, now);
         self.reports.extend(newer.map(|beat| Report::Beat { to: from, beat }));
     }

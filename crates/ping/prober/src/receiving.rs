@@ -39,12 +39,14 @@ struct BeatRouter<'a> {
 
 impl BeatHandler for BeatRouter<'_> {
     fn prefetch(&self, identities: &[[u64; 2]]) {
-        let (rows, sessions) = (self.observed.table.rows(), &self.observed.sessions);
+        let rows = self.observed.table.rows();
+        let sessions = &self.observed.sessions;
         self.heartbeats.prefetch_senders(identities, rows, sessions);
     }
 
     fn receive(&mut self, beat: &Beat, arrival: Arrival) -> (BeatFate, Option<Message>) {
-        let (rows, sessions) = (self.observed.table.rows(), &self.observed.sessions);
+        let rows = self.observed.table.rows();
+        let sessions = &self.observed.sessions;
         *self.read += 1;
         if AgentNote::is_in(beat.message()) {
             let report = (self.heartbeats).receive_note(beat.message(), arrival, rows, sessions);

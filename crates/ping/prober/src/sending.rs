@@ -86,7 +86,8 @@ impl Prober {
         engine: &mut dyn Engine,
         clock: &dyn Clock,
     ) -> Result<(), EngineError> {
-        let (retries, rejections) = (&mut self.follow_ups.retries, &self.follow_ups.rejections);
+        let retries = &mut self.follow_ups.retries;
+        let rejections = &self.follow_ups.rejections;
         let due = retries.take_due(
             &self.context,
             rejections,
@@ -117,7 +118,8 @@ impl Prober {
         engine: &mut dyn Engine,
         clock: &dyn Clock,
     ) -> Result<(), EngineError> {
-        let (context, subnets) = (&self.context, &mut self.follow_ups.subnets);
+        let context = &self.context;
+        let subnets = &mut self.follow_ups.subnets;
         let mut due = self.ports.take_trial_candidates(now);
         due.retain(|&target| {
             let host = context.host(target);
@@ -139,7 +141,8 @@ impl Prober {
         engine: &mut dyn Engine,
         clock: &dyn Clock,
     ) -> Result<(), EngineError> {
-        let (context, retries) = (&self.context, &mut self.follow_ups.retries);
+        let context = &self.context;
+        let retries = &mut self.follow_ups.retries;
         due.sort_unstable();
         due.dedup();
         due.retain(|&target| {
@@ -174,7 +177,8 @@ impl Prober {
             self.waiting.admit_follow_ups(&self.context, &mut unreached, clock);
         }
         let mut by_socket = self.choose_ports(&mut unreached, reason, engine.sends_raw_frames());
-        let (table, classes) = (&self.context.observed.table, &self.context.classes);
+        let table = &self.context.observed.table;
+        let classes = &self.context.classes;
         engine.send(table, classes, &mut unreached, &mut departures)?;
         if !by_socket.is_empty() {
             engine.send_by_socket(table, classes, &mut by_socket, &mut departures)?;
@@ -198,8 +202,8 @@ impl Prober {
         reason: PingReason,
         has_raw_frames: bool,
     ) -> Vec<TargetIndex> {
-        let (rows, states) =
-            (self.context.observed.table.rows(), &self.context.observed.target_states);
+        let rows = self.context.observed.table.rows();
+        let states = &self.context.observed.target_states;
         let mut by_socket = Vec::new();
         self.pings.choices.clear();
         targets.retain(|&target| {

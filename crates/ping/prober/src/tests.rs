@@ -237,7 +237,8 @@ fn every_opinion_is_correct_in_long_runs() {
 
 /// Runs a scenario for each seed, on all CPUs, and prints the totals.
 fn hold_all(fleets: &str, seeds: Range<u64>, scenario: impl Fn(u64) -> Scenario + Sync) {
-    let (begin, count) = (Instant::now(), seeds.end - seeds.start);
+    let begin = Instant::now();
+    let count = seeds.end - seeds.start;
     let sum = sum_of(seeds, scenario);
     eprintln!("fleets {fleets}: {count} seeds, {sum} in {:.1} s", begin.elapsed().as_secs_f64());
 }

@@ -86,7 +86,8 @@ impl RedirectNames {
                 continue;
             };
             let was_silent = std::mem::take(&mut entry.is_silent);
-            (entry.is_asked, entry.valid_until) = (false, now + MIN_TTL);
+            entry.is_asked = false;
+            entry.valid_until = now + MIN_TTL;
             let has_ipv4 = entry.addresses.iter().flatten().any(IpAddr::is_ipv4);
             match result {
                 Ok(found) if has_ipv4 && found.may_lack_ipv4() => entry.is_silent = true,
@@ -129,7 +130,8 @@ async fn resolve(
         if !system.is_current() {
             system = Arc::new(System::read());
         }
-        let (system, answers) = (system.clone(), answers.clone());
+        let system = system.clone();
+        let answers = answers.clone();
         tokio::spawn(async move {
             let result = system.look_up(&name).await;
             // The cache may have been dropped.

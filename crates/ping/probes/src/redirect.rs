@@ -116,7 +116,8 @@ mod tests {
             ..HttpQuery::default()
         };
         let from = "192.0.2.1:8443".parse().unwrap();
-        let (mut query, mut server) = (query.with_host("shop.test"), String::new());
+        let mut query = query.with_host("shop.test");
+        let mut server = String::new();
         for location in locations {
             let next = Redirect::new(&query, &query.host(None, from), from, location)?;
             server = match next.server {

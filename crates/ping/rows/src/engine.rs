@@ -113,7 +113,8 @@ impl OverdueReply {
         at: Moment,
     ) -> Option<Self> {
         let &Message { seq, time, .. } = pong.message();
-        let (target, rtt_ns) = (pong.target(), at.since(Moment(time)));
+        let target = pong.target();
+        let rtt_ns = at.since(Moment(time));
         let is_overdue = rtt_ns > u64::from(class.timeout_ns) && row.address() == Some(source);
         is_overdue.then_some(Self { target, seq, rtt_ns, at })
     }

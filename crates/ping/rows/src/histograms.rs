@@ -155,7 +155,8 @@ mod tests {
 
     #[test]
     fn each_pong_is_counted_once() {
-        let (histograms, target) = (RttHistograms::new(100), TargetIndex(99));
+        let histograms = RttHistograms::new(100);
+        let target = TargetIndex(99);
         let empty = histograms.get(target);
         assert_eq!(empty.quantile(0.5), None);
         for pong in [(1, 10_000), (1, 10_000), (2, 10_001), (3, 1 << 35), (4, 9)] {

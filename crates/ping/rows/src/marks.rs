@@ -19,7 +19,8 @@ impl Marks {
     /// Marks an index, or removes its mark.
     #[inline]
     pub fn set(&self, index: usize, is_marked: bool) {
-        let (word, bit) = (&self.0[index / 64], 1 << (index % 64));
+        let word = &self.0[index / 64];
+        let bit = 1 << (index % 64);
         if (word.load(Relaxed) & bit != 0) == is_marked {
             return;
         }
@@ -74,7 +75,8 @@ mod tests {
     proptest! {
         #[test]
         fn marks_are_those_set_last(changes: Vec<(u8, bool)>, len in 0..=256_usize) {
-            let (marks, mut expected) = (Marks::new(256), [false; 256]);
+            let marks = Marks::new(256);
+            let mut expected = [false; 256];
             for (index, is_marked) in changes {
                 marks.set(index.into(), is_marked);
                 expected[usize::from(index)] = is_marked;

@@ -209,8 +209,8 @@ mod tests {
 
     #[test]
     fn round_trip_times_above_32_bits_are_kept_whole() {
-        let (observed, target) =
-            (Observed::new(Table::in_memory(1).unwrap().into(), 1, 1), TargetIndex(0));
+        let observed = Observed::new(Table::in_memory(1).unwrap().into(), 1, 1);
+        let target = TargetIndex(0);
         for rtt_ns in [5_000_000_000, 7, 60_000_000_000] {
             let seq = observed.table.rows()[target].open();
             observed.record_connection(target, seq, rtt_ns, false);

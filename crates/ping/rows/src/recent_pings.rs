@@ -166,7 +166,9 @@ impl RecentPings {
     /// Returns the mean absolute difference between the consecutive round-trip times of a target's
     /// last pings, as `Javg` of mtr; `None` with fewer than two.
     pub fn jitter(&self, target: TargetIndex) -> Option<Duration> {
-        let (mut previous, mut sum, mut count) = (None, 0, 0);
+        let mut previous = None;
+        let mut sum = 0;
+        let mut count = 0;
         for result in self.get(target) {
             if let PingResult::Answered(nanos) = result
                 && let Some(previous) = previous.replace(nanos)
@@ -203,7 +205,8 @@ mod tests {
 
     #[test]
     fn last_pings_are_kept_in_order() {
-        let (pings, target) = (RecentPings::new(2), TargetIndex(1));
+        let pings = RecentPings::new(2);
+        let target = TargetIndex(1);
         let results = [Answered(7), Unsent, Missed];
         for result in results {
             pings.add(target, u32::MAX, result);
@@ -225,7 +228,8 @@ mod tests {
         for (base, spread) in
             [(200, 30), (21_000, 10), (134_000, 2_400), (600_000, 100), (600_000, 27_000)]
         {
-            let (pings, target) = (RecentPings::new(1), TargetIndex(0));
+            let pings = RecentPings::new(1);
+            let target = TargetIndex(0);
             let time = |ping| base * 1_000 + heartprobe_fleet::mix(ping) % (spread * 1_000);
             let times: Vec<u64> = (0..45).map(time).collect();
             for &time in &times {
@@ -240,7 +244,8 @@ mod tests {
 
     #[test]
     fn overdue_reply_counts_once_and_only_for_a_missed_ping() {
-        let (pings, target) = (RecentPings::new(1), TargetIndex(0));
+        let pings = RecentPings::new(1);
+        let target = TargetIndex(0);
         for (seq, result) in [(1, Answered(7)), (2, Missed), (4, Missed)] {
             pings.add(target, seq, result);
         }
@@ -255,7 +260,8 @@ mod tests {
 
     #[test]
     fn large_fleets_keep_none() {
-        let (pings, target) = (RecentPings::new(1 << 20), TargetIndex(5));
+        let pings = RecentPings::new(1 << 20);
+        let target = TargetIndex(5);
         pings.add(target, 1, Answered(1));
         pings.set_fleet_size(MAX_TARGETS + 1);
         pings.add(target, 2, Answered(1));

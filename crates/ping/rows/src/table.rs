@@ -58,7 +58,8 @@ impl Table {
     /// If the array cannot be mapped. The page then stays in ordinary memory.
     pub fn share_page(&self, page: u32, map: BorrowedFd<'_>) -> io::Result<()> {
         let page = page as usize * PAGE..(page as usize + 1) * PAGE;
-        let (rows, clocks) = (&self.rows[page.clone()], &self.clocks[page.clone()]);
+        let rows = &self.rows[page.clone()];
+        let clocks = &self.clocks[page.clone()];
         // SAFETY: a page of the table fills whole memory pages of the table's own mapping, and a
         // row consists of atomic integers.
         unsafe { remap(rows, map, offset_of!(TablePage, base.rows)) }?;
@@ -93,7 +94,8 @@ impl Table {
 /// The entries must fill whole memory pages of a mapping that the caller owns. `T` must consist of
 /// atomics, for which any bytes are valid at any time.
 unsafe fn remap<T>(entries: &[T], map: BorrowedFd<'_>, offset: usize) -> io::Result<()> {
-    let (start, bytes) = (entries.as_ptr().cast_mut().cast(), size_of_val(entries));
+    let start = entries.as_ptr().cast_mut().cast();
+    let bytes = size_of_val(entries);
     let access = ProtFlags::READ | ProtFlags::WRITE;
     let flags = MapFlags::SHARED | MapFlags::FIXED;
     // SAFETY: the caller owns the range and accepts any bytes. The kernel replaces it in one step.

@@ -335,7 +335,8 @@ mod tests {
 
     #[test]
     fn opinion_and_ping_state_are_independent() {
-        let (target_states, target) = (TargetStates::new(1), TargetIndex(0));
+        let target_states = TargetStates::new(1);
+        let target = TargetIndex(0);
         let mut ping_state = PingState::default();
         for outcome in [Outcome::Good, Outcome::Late, Outcome::Missed] {
             ping_state = ping_state.after(outcome, Policy::default());
@@ -354,7 +355,8 @@ mod tests {
 
     #[test]
     fn changed_boot_is_counted() {
-        let (target_states, target) = (TargetStates::new(1), TargetIndex(0));
+        let target_states = TargetStates::new(1);
+        let target = TargetIndex(0);
         let boots = [0, 7, 7, 0, 7, 9, 0, 9, 7].map(|boot| {
             target_states.see_boot(target, boot);
             target_states.boots(target)

@@ -70,7 +70,8 @@ impl WrongKeys {
 fn entry(sender: ClaimedSender, now: Moment) -> (usize, u64) {
     let mut hasher = DefaultHasher::new();
     sender.hash(&mut hasher);
-    let (hash, second) = (hasher.finish(), now.0 / 1_000_000_000);
+    let hash = hasher.finish();
+    let second = now.0 / 1_000_000_000;
     (hash as usize % SLOTS, hash & !SECONDS | second & SECONDS)
 }
 
@@ -80,7 +81,8 @@ mod tests {
 
     #[test]
     fn only_the_sender_is_remembered_and_only_for_a_minute() {
-        let (keys, at) = (WrongKeys::default(), |second: u64| Moment(second * 1_000_000_000));
+        let keys = WrongKeys::default();
+        let at = |second: u64| Moment(second * 1_000_000_000);
         let source = [192, 0, 2, 1].into();
         keys.add(source, 0, at(5));
         assert!(keys.has_name(0, at(65)) && !keys.has_name(0, at(66)));

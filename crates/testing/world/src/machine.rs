@@ -162,7 +162,8 @@ impl<'a> Machine<'a> {
         let Some(live) = controls.live() else {
             return false;
         };
-        let (since, renamed) = (SystemTime::now(), state.lists.unwrap_or_default().renamed);
+        let since = SystemTime::now();
+        let renamed = state.lists.unwrap_or_default().renamed;
         let window = |host| MaintenanceWindow {
             id: format!("{}-{length}-{host}", clock::seconds()),
             labels: [("target".into(), fleet::name(host, fleet::has(renamed, host)))].into(),

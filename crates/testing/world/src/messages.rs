@@ -64,7 +64,8 @@ pub struct Restart {
 
 impl fmt::Display for Restart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (host, service) = (&HOSTS[self.host].name, SERVICES[self.service]);
+        let host = &HOSTS[self.host].name;
+        let service = SERVICES[self.service];
         write!(f, "{} {host} runs on_failure of {service}", clock_time(self.at))
     }
 }
@@ -84,8 +85,8 @@ impl Commands {
             .into_iter()
             .flat_map(|(name, all)| {
                 all.iter().map(move |message| {
-                    let (time, Body { action, target, to, .. }) =
-                        (clock_time(message.received), &message.body);
+                    let time = clock_time(message.received);
+                    let Body { action, target, to, .. } = &message.body;
                     format!(
                         "{time} mon-{} runs {name} {action} to={to} [{target}]",
                         message.monitor + 1

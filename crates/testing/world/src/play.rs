@@ -100,7 +100,8 @@ fn calm_world_sends_nothing() {
     let print_panic = panic::take_hook();
     panic::set_hook(Box::new(move |panic| {
         print_panic(panic);
-        let (length, panic) = (clock::seconds(), Some(panic.to_string()));
+        let length = clock::seconds();
+        let panic = Some(panic.to_string());
         exit_with(&Record { length, panic, ..Record::default() });
     }));
     let scenario: Scenario = scenario.parse().unwrap();
@@ -143,7 +144,8 @@ impl<'a> Play<'a> {
     fn run(&mut self) -> Record {
         let tick = Duration::from_secs(1) / TICKS_PER_SECOND;
         let mut order: Vec<_> = (0..self.machines.len()).collect();
-        let (mut backends, mut drained) = (Vec::new(), Vec::new());
+        let mut backends = Vec::new();
+        let mut drained = Vec::new();
         while !self.is_over() {
             if self.scenario.settings.balancer {
                 backends.push(self.on_any_machine(Machine::backends));
@@ -209,7 +211,8 @@ impl<'a> Play<'a> {
     fn run_machine(&mut self, number: usize, tick: Duration) {
         let before = self.world.lock().messages.len();
         self.machines[number].run();
-        let (world, kill) = (self.world.lock(), &mut self.kills[number]);
+        let world = self.world.lock();
+        let kill = &mut self.kills[number];
         if !world.state.monitors[number].has(Fault::KillAfterPage) {
             *kill = None;
         } else if kill.is_none() && world.messages[before..].iter().any(Message::is_page) {

@@ -42,7 +42,8 @@ impl Trial {
     pub fn shrink(mut self) -> Self {
         let promise = self.violations[0].promise;
         // A success changes the list of candidates, so the search goes round until none is left.
-        let (mut next, mut failures) = (0, 0);
+        let mut next = 0;
+        let mut failures = 0;
         loop {
             let first = self.violations.iter().find(|violation| violation.promise == promise);
             let mut candidates = simpler(&self.scenario, first.map_or(0, |violation| violation.at));
@@ -52,9 +53,11 @@ impl Trial {
             next %= candidates.len();
             let trial = Self::of(candidates.swap_remove(next));
             if trial.violations.iter().any(|found| found.promise == promise) {
-                (self, failures) = (trial, 0);
+                self = trial;
+                failures = 0;
             } else {
-                (next, failures) = (next + 1, failures + 1);
+                next = next + 1;
+                failures = failures + 1;
             }
         }
     }
@@ -96,7 +99,8 @@ fn simpler(scenario: &Scenario, failure: Seconds) -> Vec<Scenario> {
         }
     });
     add(&|new| {
-        (new.settings.monitors, new.settings.observers) = (1, None);
+        new.settings.monitors = 1;
+        new.settings.observers = None;
         new.events.retain(|event| has(event.monitors, 0));
         for event in &mut new.events {
             event.monitors = Event::EVERYWHERE;

@@ -54,7 +54,8 @@ fn promises_hold_in_random_worlds() {
     });
     let mut failures = failures.into_inner().unwrap();
     failures.sort_by_key(|trial| trial.scenario.seed);
-    let (count, shrunk) = (failures.len(), variable("HEARTPROBE_SHRINK").unwrap_or(1));
+    let count = failures.len();
+    let shrunk = variable("HEARTPROBE_SHRINK").unwrap_or(1);
     for (number, trial) in failures.into_iter().enumerate() {
         if number < shrunk {
             println!("\n{}", trial.shrink());
@@ -177,7 +178,8 @@ fn kill_just_after_a_page_neither_loses_nor_doubles_the_incident() {
     search::for_each((0..6).map(scenario), |trial| {
         let messages = trial.record.messages.iter();
         let notices: Vec<_> = messages.filter(|message| message.body.incident.is_some()).collect();
-        let (page, last) = (notices[0], notices[notices.len() - 1]);
+        let page = notices[0];
+        let last = notices[notices.len() - 1];
         assert!(page.is_page() && (45..59).contains(&page.received), "no kill\n{trial}");
         assert!(notices.iter().all(|message| message.body.target == page.body.target), "{trial}");
         assert!(last.is_recovery() && trial.violations.is_empty(), "{trial}");

@@ -76,7 +76,8 @@ fn lacks_family(
         .filter(|found| class.pinged && found.doubt.is_none())?;
     let is_lacking = !found.addresses.iter().any(|&ip| class.family.admits(ip));
     let record = if class.family == AddressFamily::Ipv4 { "A" } else { "AAAA" };
-    let (file, Place { line, column }) = (file.display(), target.place);
+    let file = file.display();
+    let Place { line, column } = target.place;
     is_lacking.then(|| format!("{file}:{line}:{column}: target {name}: no {record} record, which address_family or source_address demands"))
 }
 

@@ -32,9 +32,11 @@ impl NetworkCost {
             hosts[target.class.get()][usize::from(is_ipv6)] += 1;
         }
         let [mut scheduled, mut confirming, mut retries] = [Traffic::default(); 3];
-        let (mut flows, mut ports) = ([0.0; 2], HashMap::new());
+        let mut flows = [0.0; 2];
+        let mut ports = HashMap::new();
         for (class, [v4, v6]) in fleet.classes.iter().zip(hosts).filter(|(class, _)| class.pinged) {
-            let (each, plan) = (Traffic::of_each(v4, v6), class.retry_plan(0.0));
+            let each = Traffic::of_each(v4, v6);
+            let plan = class.retry_plan(0.0);
             let retry_time = Duration::from_nanos(plan.duration()).max(class.interval);
             scheduled = scheduled + each * class.ping_rate();
             confirming = confirming + each * class.most_confirming();

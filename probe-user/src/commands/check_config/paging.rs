@@ -26,7 +26,8 @@ pub(super) fn write(f: &mut fmt::Formatter<'_>, config: &Config) -> fmt::Result 
     let discovered: HashSet<_> =
         config.sources.iter().map(|source| source.group().to_string()).collect();
     let headings = ["group", "incident_after", "shared_incident_after", "min_up"];
-    let (mut rows, mut warnings) = (vec![headings.map(str::to_owned)], Vec::new());
+    let mut rows = vec![headings.map(str::to_owned)];
+    let mut warnings = Vec::new();
     for (group, (hosts, waits)) in config.groups.iter().zip(groups) {
         let name = &*group.name;
         let min_up = group.min_up.map_or_else(|| "-".to_owned(), |min| min.hosts.to_string());

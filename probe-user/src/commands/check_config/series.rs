@@ -23,6 +23,7 @@ pub fn write(f: &mut fmt::Formatter<'_>, config: &Config) -> fmt::Result {
             (Detail::Exceptions, _) => parts.push(format!("{each} for each {noun} that is not up")),
         }
     }
-    let (parts, detail) = (parts.join(", "), detail.name());
+    let parts = parts.join(", ");
+    let detail = detail.name();
     writeln!(f, "series in Prometheus: {parts} (metrics.detail: {detail})")
 }

@@ -17,7 +17,8 @@ impl fmt::Display for ListTable<'_> {
         }
         let mut rows = vec![["group", "list", "targets"].map(str::to_owned)];
         rows.extend(self.0.iter().map(|list| {
-            let (group, file) = (list.group.to_string(), list.file.display().to_string());
+            let group = list.group.to_string();
+            let file = list.file.display().to_string();
             [group, file, list.targets.len().to_string()]
         }));
         writeln!(f)?;

@@ -30,7 +30,9 @@ impl Beats {
     /// Returns the messages of the next second, each with its sender.
     pub fn messages(&mut self, scene: Scene) -> Vec<(Host, Message)> {
         self.seq += 1;
-        let (seq, service, now) = (self.seq, identity("postgres"), clock::monotonic().0);
+        let seq = self.seq;
+        let service = identity("postgres");
+        let now = clock::monotonic().0;
         let beats = Host::all(DB).flat_map(|host| {
             let beat = Message::beat(identity(&host.to_string()), service, seq, 1, now);
             let messages = if scene.hangs(host) { timeout_notes(&beat) } else { vec![beat] };

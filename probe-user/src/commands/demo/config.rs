@@ -31,7 +31,8 @@ pub fn write_config(folder: &Path, addresses: &Addresses, key: [u8; 16]) -> io::
         .replace("$beat_port", &addresses.beats.port().to_string());
     for (group, slots) in GROUPS {
         let targets = Host::all(slots).map(|host| {
-            let (address, rack) = (addresses.of(host), host.rack);
+            let address = addresses.of(host);
+            let rack = host.rack;
             let site = host.site();
             let labels = format!("{{site: {site}, rack: r{rack:02}}}");
             format!("\n      - {{name: {host}, address: {address}, labels: {labels}}}")

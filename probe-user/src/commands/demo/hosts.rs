@@ -83,11 +83,14 @@ struct DelayedReply {
 
 impl Hosts {
     fn run(mut self, socket: &Socket, story: &Story, stop: &mpsc::Receiver<()>) -> io::Result<()> {
-        let (mut inbox, waker) = (Inbox::<LONGEST>::with_room(BATCH), Waker::new()?);
+        let mut inbox = Inbox::<LONGEST>::with_room(BATCH);
+        let waker = Waker::new()?;
         let mut beats = Beats::default();
-        let (mut next_beats, mut next_mesh) = (Moment(0), Moment(0));
+        let mut next_beats = Moment(0);
+        let mut next_mesh = Moment(0);
         while !stop.is_closed() {
-            let (scene, is_rerouted) = (story.scene(), story.is_rerouted());
+            let scene = story.scene();
+            let is_rerouted = story.is_rerouted();
             socket.receive(&mut inbox)?;
             for datagram in inbox.datagrams() {
                 self.receive(&datagram, scene, is_rerouted);

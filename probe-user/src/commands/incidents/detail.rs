@@ -42,7 +42,8 @@ pub(super) fn text(incident: &IncidentDetail, now: &ZonedDateTime) -> String {
 }
 
 fn facts(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> {
-    let (report, evidence) = (&incident.report, &incident.report.evidence);
+    let report = &incident.report;
+    let evidence = &incident.report.evidence;
     let references = |all: &[Reference]| {
         let all =
             all.iter().map(|one| format!("{} ({})", subject(&one.scope, one.ambiguous), one.id));

@@ -38,7 +38,8 @@ impl<W: Write> PingLoop for Connector<W> {
     fn run(&mut self) -> io::Result<()> {
         let mut dialer = Dialer::<Tag>::new()?;
         let interval = u64::try_from(self.pace.interval.as_nanos()).unwrap_or(u64::MAX);
-        let (mut round, mut next) = (0, clock::monotonic());
+        let mut round = 0;
+        let mut next = clock::monotonic();
         loop {
             let is_stopped = self.stopper.is_stopped();
             self.receive(&mut dialer)?;

@@ -163,7 +163,8 @@ impl<W: Write> PingLoop for Pinger<W> {
         loop {
             // Waiting pongs are read first, and pings end by the time before that: so a pong that arrived in time counts, however
             // late it is read.
-            let (now, stopped) = (clock::monotonic(), self.stopper.is_stopped());
+            let now = clock::monotonic();
+            let stopped = self.stopper.is_stopped();
             self.receive(&mut inbox)?;
             self.end_flights(now)?;
             let more = self.count == 0 || round < self.count;
@@ -264,7 +265,8 @@ impl<W: Write> Pinger<W> {
                 }
             }
             while let Some(rejection) = self.sockets[number].1.next_rejection()? {
-                let (to, advice) = (rejection.destination, rejection.advice());
+                let to = rejection.destination;
+                let advice = rejection.advice();
                 match self.class.probe {
                     ProbeKind::Heartprobe | ProbeKind::Stamp => {
                         self.print(&format!("from {to}: {advice}"))?;

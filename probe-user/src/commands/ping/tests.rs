@@ -203,7 +203,8 @@ fn invalid_pongs_are_reported_by_kind() {
     let mut pinger = pinging.join().unwrap();
     assert!(pinger.all_answered());
     let said = said(&mut pinger);
-    let (host, stranger) = (host.address(), stranger.local_addr().unwrap());
+    let host = host.address();
+    let stranger = stranger.local_addr().unwrap();
     for (line, times) in [
         (format!("from {stranger}: forged, ignored: seq=1 after "), 1),
         (format!("from {host}: forged, ignored\n"), 1),
@@ -222,7 +223,8 @@ fn invalid_pongs_are_reported_by_kind() {
 fn pong_after_the_timeout_counts_once_as_late() {
     let host = Actor::new();
     let mut pinger = pinger(&[host.address()], 0, SHORT);
-    let (stopper, output) = (pinger.stopper(), pinger.out.clone());
+    let stopper = pinger.stopper();
+    let output = pinger.out.clone();
     let pinging = thread::spawn(move || {
         pinger.run().unwrap();
         pinger

@@ -57,7 +57,8 @@ pub(super) fn add_outages(
     let mut courses = BTreeMap::<_, Course>::new();
     outages.are_added_later = !events.is_empty();
     for event in events.iter().filter(|event| !event.is_maintenance()) {
-        let (host, kind) = (fleet.find(event.subject().target()), symptom(event));
+        let host = fleet.find(event.subject().target());
+        let kind = symptom(event);
         let Some((host, target)) = host.and_then(|host| Some((host, fleet.target(host)?))) else {
             outages.unknown.extend(kind.map(|_| format!("{}/{}", event.group, event.target)));
             continue;

@@ -82,7 +82,8 @@ fn split(text: &str) -> Result<Vec<Row>, OutageFileError> {
 }
 
 pub(super) fn parse(text: &str, fleet: &Fleet) -> Result<Outages, OutageFileError> {
-    let (mut reader, mut headings) = (RowReader::default(), None);
+    let mut reader = RowReader::default();
+    let mut headings = None;
     for row in split(text)? {
         if let Some(next) = Headings::of(&row) {
             if let Some(heading) = next.duplicate() {
@@ -130,8 +131,10 @@ impl RowReader {
         {
             return error("the delimiter differs from that of the headings; use one for all rows");
         }
-        let (group, name) = (headings.cell(row, GROUP), headings.cell(row, TARGET));
-        let (start, end) = (self.times.read(row, start)?, self.times.read(row, end)?);
+        let group = headings.cell(row, GROUP);
+        let name = headings.cell(row, TARGET);
+        let start = self.times.read(row, start)?;
+        let end = self.times.read(row, end)?;
         match (name, start.or(end)) {
             ("", None) => return Ok(()),
             ("", Some(_)) => return error("the target is missing"),

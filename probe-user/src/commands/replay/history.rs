@@ -64,7 +64,8 @@ pub(super) async fn read(
 
 /// Returns all pages as one, with the oldest event first.
 async fn all_events(client: &ApiClient, filters: &str) -> anyhow::Result<EventPage> {
-    let (mut events, mut after) = (Vec::new(), None);
+    let mut events = Vec::new();
+    let mut after = None;
     loop {
         let position = query([("limit", Some("1000".to_owned())), ("after", after)]);
         let mut page: EventPage = client.get(&format!("events?{filters}&{position}")).await?;

@@ -47,7 +47,9 @@ pub(super) fn configured(
 ) -> Vec<Window> {
     let millis =
         |time: SystemTime| time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
-    let (period, mut search, mut found) = (outages.period(), TargetSearch::new(fleet), Vec::new());
+    let period = outages.period();
+    let mut search = TargetSearch::new(fleet);
+    let mut found = Vec::new();
     // The deadline of the last outage may fall into a later window.
     let waits = fleet.classes.iter().map(|class| class.incident_after + class.incident_backoff);
     let longest_wait = waits.max().unwrap_or_default().as_millis() as u64;
@@ -95,7 +97,8 @@ pub(super) fn add_recorded(
             windows[open.swap_remove(first)].0.end = event.time;
         }
     }
-    let (start, mut search) = (outages.period().start, TargetSearch::new(fleet));
+    let start = outages.period().start;
+    let mut search = TargetSearch::new(fleet);
     for (text, mut windows) in recorded {
         windows.retain(|(time, _)| time.end > start);
         let hosts = match incident_id(text) {

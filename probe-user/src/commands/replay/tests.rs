@@ -43,7 +43,8 @@ fn replay(text: &str) -> (String, Value) {
 fn notified(text: &str) -> Vec<String> {
     let json = replay(text).1;
     let line = |one: &Value| {
-        let (time, hosts) = (one["time"].as_str().unwrap(), one["hosts"].as_array().unwrap());
+        let time = one["time"].as_str().unwrap();
+        let hosts = one["hosts"].as_array().unwrap();
         format!("{} {}", &time[11..16], hosts.len())
     };
     json["notifications"].as_array().unwrap().iter().map(line).collect()
@@ -133,8 +134,10 @@ fn outage_lasts_from_its_verdict_to_the_next_answer() {
 
 #[test]
 fn only_a_new_host_has_time_to_boot() {
-    let (dead, up) = ((10, "pending,dead"), (13, "dead,up"));
-    let (died, added) = ((1, "up,dead"), (10, ",pending,added by discovery"));
+    let dead = (10, "pending,dead");
+    let up = (13, "dead,up");
+    let died = (1, "up,dead");
+    let added = (10, ",pending,added by discovery");
     assert_eq!(course(&[added, dead, up]), []);
     assert_eq!(course(&[added, dead, (16, "dead,up")]), [(None, 16)]);
     // The monitor has restarted.
@@ -173,7 +176,8 @@ fn host_pages_only_after_its_maintenance() {
     assert_eq!(notified(outages), ["02:30 1"]);
 
     let begins = (0, ",web/web-1,,,\"maintenance begins, until 2026-01-31T03:40:00Z: disk\"");
-    let (dies, ends) = ((5, "web,web-1,up,dead"), (20, ",web/web-1,,,maintenance has ended: disk"));
+    let dies = (5, "web,web-1,up,dead");
+    let ends = (20, ",web/web-1,,,maintenance has ended: disk");
     assert_eq!(notified(&events(&[begins, dies])), ["03:40 1"]);
     assert_eq!(notified(&events(&[begins, dies, ends])), ["03:20 1"]);
     let longer = (1, ",web/web-1,,,\"maintenance begins, until 2026-01-31T03:55:00Z: fan\"");

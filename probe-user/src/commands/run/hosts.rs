@@ -176,7 +176,8 @@ impl HostArgs {
 
     /// Sorts the arguments and the `listed` hosts into groups. The list has each host only once.
     fn groups<'a>(&'a self, listed: &'a [String]) -> Result<Groups<'a>, Errors> {
-        let (mut groups, mut given) = (Groups::default(), BTreeSet::new());
+        let mut groups = Groups::default();
+        let mut given = BTreeSet::new();
         let mut add = |host: &'a String| {
             let error = self.add(host, &mut groups).err()?;
             Some(format!("{}: {error}", quoted(host)))
@@ -340,7 +341,8 @@ mod tests {
 
     fn classes(arguments: &str, has_screen: bool) -> Vec<Class> {
         let run = RunArgs::from_words(arguments.split(' ')).unwrap();
-        let (args, is_interactive) = (&run.hosts, has_screen && !run.has_other_readers());
+        let args = &run.hosts;
+        let is_interactive = has_screen && !run.has_other_readers();
         let groups = args.groups(&[]).unwrap();
         let text = args.render(&groups, is_interactive).unwrap();
         parse_config(&text, &groups).unwrap().classes

@@ -54,7 +54,8 @@ async fn draw_the_terminal() {
 fn start_host((octet, least, queueing, loss): (u8, f64, f64, f64)) -> io::Result<()> {
     let raw = socket(AddressFamily::INET, SocketType::RAW, Some(ipproto::ICMP))?;
     bind(&raw, &SocketAddr::from(([198, 51, 100, octet], 0)))?;
-    let (raw, mut random) = (UdpSocket::from(raw), SmallRng::seed_from_u64(octet.into()));
+    let raw = UdpSocket::from(raw);
+    let mut random = SmallRng::seed_from_u64(octet.into());
     thread::spawn(move || {
         let mut packet = [0; 1500];
         while let Ok((length, monitor)) = raw.recv_from(&mut packet) {

@@ -81,7 +81,8 @@ impl HostResult {
     }
 
     fn loss(&self) -> Option<f64> {
-        let (sent, received) = (self.pings.sent, self.pings.received());
+        let sent = self.pings.sent;
+        let received = self.pings.received();
         (sent > 0).then(|| 1.0 - f64::from(received) / f64::from(sent))
     }
 
@@ -89,7 +90,8 @@ impl HostResult {
         let figures = self.pings.times.figures();
         let [min, mean, max, deviation] =
             [0, 1, 2, 3].map(|at| words::millis(figures.map(|millis| millis[at] / 1e3)));
-        let (sent, received) = (self.pings.sent.to_string(), self.pings.received().to_string());
+        let sent = self.pings.sent.to_string();
+        let received = self.pings.received().to_string();
         [self.name.clone(), sent, received, words::loss(self.loss()), min, mean, max, deviation]
     }
 

@@ -74,12 +74,15 @@ impl Tally {
             return std::future::pending().await;
         };
         let begin = Instant::now();
-        let (mut version, mut last_resolved) = (0, begin);
+        let mut version = 0;
+        let mut last_resolved = begin;
         loop {
             sleep(POLL).await;
-            let (fleet, now) = (live.fleet.load_full(), clock::monotonic());
+            let fleet = live.fleet.load_full();
+            let now = clock::monotonic();
             if fleet.version != version {
-                (version, last_resolved) = (fleet.version, Instant::now());
+                version = fleet.version;
+                last_resolved = Instant::now();
             }
             let is_complete = fleet.iter().all(|(index, target)| {
                 let host = *self.host(index);
@@ -135,7 +138,8 @@ impl PingListener for Tally {
         let is_due = host.pings.sent < count
             && (host.admitted < count || now >= host.last_admitted + MAX_RESULT_WAIT);
         if is_due {
-            (host.admitted, host.last_admitted) = (host.admitted.saturating_add(1), now);
+            host.admitted = host.admitted.saturating_add(1);
+            host.last_admitted = now;
         }
         is_due
     }
@@ -178,7 +182,8 @@ impl Feature for TallyFeature {
 
 #[test]
 fn only_a_ping_without_a_result_is_replaced() {
-    let (tally, host) = (Tally::new(Some(2)), TargetIndex(0));
+    let tally = Tally::new(Some(2));
+    let host = TargetIndex(0);
     let admit = |second: u64| tally.admit(host, Moment(second * 1_000_000_000));
     assert_eq!([1, 2, 3].map(admit), [true, true, false]);
     tally.add(host, PingResult::Unsent);

@@ -93,7 +93,8 @@ pub async fn run(args: RunArgs, has_screen: bool) -> anyhow::Result<ExitCode> {
     let listener = listen(&args, has_screen).await?;
     let address = listener.as_ref().map(TcpListener::local_addr).transpose()?;
     let listener = listener.map(TcpListener::into_std).transpose()?;
-    let (count, is_list) = (args.hosts.count, args.hosts.is_list());
+    let count = args.hosts.count;
+    let is_list = args.hosts.is_list();
     let skipped = args.skipped_hosts;
     let tally = Arc::new(Tally::new(count));
     let feature = TallyFeature(tally.clone());
@@ -130,7 +131,8 @@ pub async fn run(args: RunArgs, has_screen: bool) -> anyhow::Result<ExitCode> {
         end.await;
         Ok(())
     };
-    let (hosts, elapsed) = (tally.results(&live), begin.elapsed());
+    let hosts = tally.results(&live);
+    let elapsed = begin.elapsed();
     let code = code(skipped == 0 && !hosts.is_empty() && hosts.iter().all(HostResult::has_replied));
     let stopped = monitor.stop();
     log::finish();

@@ -101,7 +101,8 @@ fn write(f: &mut fmt::Formatter<'_>, clusters: &[ClusterSummary], monitor: &str)
 }
 
 fn row(cluster: &ClusterSummary) -> [String; 9] {
-    let (hosts, age) = (&cluster.hosts, rounded(cluster.age_seconds.saturating_mul(1_000)));
+    let hosts = &cluster.hosts;
+    let age = rounded(cluster.age_seconds.saturating_mul(1_000));
     [
         cluster.name.clone(),
         match cluster.state {

@@ -11,7 +11,8 @@ pub(super) fn line(fleet: &FleetSummary) -> Option<String> {
     let count = rotation["senders"].as_u64()?;
     let names = rotation["first"].as_array()?.iter().take(MAX_NAMES);
     let names: Vec<_> = names.filter_map(Value::as_str).collect();
-    let (more, names) = (count.saturating_sub(names.len() as u64), names.join(", "));
+    let more = count.saturating_sub(names.len() as u64);
+    let names = names.join(", ");
     Some(match (count, more) {
         (0, _) => "no sender heard since the monitor started still uses the previous key\n".into(),
         (1, _) => format!("1 sender still uses the previous key: {names}\n"),

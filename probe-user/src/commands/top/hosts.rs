@@ -112,7 +112,8 @@ fn reason_and_times(target: &TargetSummary, width: u16) -> Vec<Line<'static>> {
 
 /// Returns the prefix, a sparkline in the space that is left, and the times.
 fn measurements(target: &TargetSummary, prefix: String, width: u16) -> Option<Line<'static>> {
-    let (prefix, times) = (Span::from(prefix), Span::from(times(target)?));
+    let prefix = Span::from(prefix);
+    let times = Span::from(times(target)?);
     let room = usize::from(width).saturating_sub(prefix.width() + times.width());
     let pings = marks(&target.sparkline, &target.ping_results);
     let pings = &pings[pings.len().saturating_sub(room)..];

@@ -26,7 +26,8 @@ pub fn adapt(answer: &mut TopAnswer) {
         if target.verdict.facts.kind == CauseKind::RepliesOverdue {
             OVERDUE_ADVICE.clone_into(&mut target.verdict.cause);
             // The row has room for either the times or the advice.
-            (target.rtt_seconds, target.loss) = (None, None);
+            target.rtt_seconds = None;
+            target.loss = None;
         }
     }
     if answer.query.order == TopOrder::Loss {

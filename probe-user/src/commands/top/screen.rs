@@ -88,7 +88,8 @@ pub fn draw(frame: &mut Frame<'_>, view: &TopView, now: SystemTime) {
 /// Draws what does not need colours without them, as `NO_COLOR` asks (no-color.org).
 pub fn remove_colours(buffer: &mut Buffer) {
     for cell in &mut buffer.content {
-        (cell.fg, cell.bg) = (Color::Reset, Color::Reset);
+        cell.fg = Color::Reset;
+        cell.bg = Color::Reset;
     }
 }
 

@@ -68,7 +68,9 @@ fn facts(detail: &TargetDetail) -> Vec<(&'static str, String)> {
     let labels = target.labels.iter().map(|(name, value)| format!("{name}={value}"));
     let labels = labels.collect::<Vec<_>>().join("  ");
     let pings = target.pings.as_ref().map(|pings| {
-        let (sent, answered, late) = (pings.sent, pings.answered, pings.late);
+        let sent = pings.sent;
+        let answered = pings.answered;
+        let late = pings.late;
         format!("{sent} sent, {answered} answered, {late} of them late")
     });
     let quantiles = target.rtt_quantiles.iter().flatten();

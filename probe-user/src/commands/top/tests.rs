@@ -340,7 +340,8 @@ fn one_liner_shows_and_sorts_by_the_loss_of_the_sparkline() {
     let mut answer = view.answer.take().unwrap();
     answer.query.order = super::answer::TopOrder::Loss;
     let returned = &mut answer.targets.targets[1];
-    (returned.loss, returned.sparkline) = (Some(0.0), vec![None, None, None, Some(0.001)]);
+    returned.loss = Some(0.0);
+    returned.sparkline = vec![None, None, None, Some(0.001)];
     view.update(Ok(answer));
     let seen = screen(&view, 80, 24, NOW);
     assert!(seen.find("75.0%").unwrap() < seen.find("20.0%").unwrap(), "{seen}");

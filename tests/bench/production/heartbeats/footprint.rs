@@ -43,10 +43,13 @@ impl Footprint {
             agents.map_or_else(AgentCounts::default, |agents| agents.counts().expect("they run"))
         };
         let counts = setup.daemon.counts();
-        let (ebpf, sender) = (receive_time(pid), Agents::cpu_time());
-        let (beats, before) = (sent(), Usage::now(&[pid]));
+        let ebpf = receive_time(pid);
+        let sender = Agents::cpu_time();
+        let beats = sent();
+        let before = Usage::now(&[pid]);
         setup.wait_until(Instant::now() + 2 * SCRAPE_INTERVAL);
-        let (beats, cost) = (sent().since(beats), Usage::now(&[pid]).since(&before));
+        let beats = sent().since(beats);
+        let cost = Usage::now(&[pid]).since(&before);
         let [process, machine] = cost.cores();
         Self {
             acks: beats.acks as f64 / cost.seconds,

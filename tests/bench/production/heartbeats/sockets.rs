@@ -79,7 +79,8 @@ pub fn run(plan: &Plan) {
 
 fn cpu_per_ack(agents: &Agents, window: Duration, used: impl Fn() -> f64) -> f64 {
     let acks = || agents.counts().expect("the agents run").acks;
-    let (cpu, before) = (used(), acks());
+    let cpu = used();
+    let before = acks();
     thread::sleep(window);
     (used() - cpu) / (acks() - before) as f64
 }
@@ -96,7 +97,8 @@ fn open() -> Socket {
 
 /// The bare loop.
 fn answer(socket: &Socket, is_over: impl Fn() -> bool) {
-    let (mut inbox, mut outbox): (Inbox, Outbox) = (Inbox::new(BATCH), Outbox::new());
+    let mut inbox: Inbox = Inbox::new(BATCH);
+    let mut outbox: Outbox = Outbox::new();
     let [interval, session] = [BEAT_INTERVAL, USUAL_TIMEOUT].map(|time| time.as_millis() as u32);
     let keys = [Key::default(); 2];
     while !is_over() {

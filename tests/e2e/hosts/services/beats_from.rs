@@ -55,7 +55,8 @@ fn heartbeats_count_only_from_the_address_of_their_host() {
 #[test]
 fn heartbeats_by_http_reach_every_monitor() {
     require_root!();
-    let (cluster, host) = (Cluster::new(2), "198.19.0.1");
+    let cluster = Cluster::new(2);
+    let host = "198.19.0.1";
     let rest = group("target", "1h", host) + "url_secret_file: url-secret\n";
     let folders = [0, 1].map(|number| (number, folder_with_key('1')));
     let first = folders[0].1.path().to_owned();

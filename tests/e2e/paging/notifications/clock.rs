@@ -22,7 +22,9 @@ const DEFAULTS: &str =
 fn tunnel_that_is_never_down_for_a_minute_pages() {
     require_root!("prometheus", "prometheus-alertmanager");
     let net = Net::new();
-    let (fleet, files, remote) = (Racks::start(&net, 6, 8), folder(), net.monitor.attach("tun0"));
+    let fleet = Racks::start(&net, 6, 8);
+    let files = folder();
+    let remote = net.monitor.attach("tun0");
     net.monitor.ip("addr add 198.18.200.1/24 dev tun0");
     remote.ip(&format!("addr add 198.18.200.2/24 dev {WIRE}"));
     remote.ip("route add local 198.18.201.0/24 dev lo");
@@ -38,7 +40,8 @@ fn tunnel_that_is_never_down_for_a_minute_pages() {
     fleet.kill(&host(1, 3));
     fleet.kill(&host(3, 4));
     let mut receivers = Receivers::start(&net.monitor);
-    let (daemon, up) = (Daemon::run_in(files, &net.monitor, &config), fleet.targets() + 126 - 2);
+    let daemon = Daemon::run_in(files, &net.monitor, &config);
+    let up = fleet.targets() + 126 - 2;
     let _alerting = start_alerting(&net, up);
     receivers.expect_page("fleet: 2 of");
 
@@ -60,12 +63,14 @@ fn tunnel_that_is_never_down_for_a_minute_pages() {
 fn hosts_that_die_during_a_restart_page_although_their_list_is_late() {
     require_root!("prometheus", "prometheus-alertmanager");
     let net = Net::new();
-    let (fleet, files) = (Racks::start(&net, 6, 8), folder());
+    let fleet = Racks::start(&net, 6, 8);
+    let files = folder();
     let groups = fleet
         .configure(files.path())
         .replace("name: switch,", "name: switch, labels: {team: net},");
     let config = format!("{DEFAULTS}incidents: {{owner_label: team}}\n{groups}");
-    let (file, mut receivers) = (files.path().join("db.json"), Receivers::start(&net.monitor));
+    let file = files.path().join("db.json");
+    let mut receivers = Receivers::start(&net.monitor);
     let daemon = Daemon::run_in(files, &net.monitor, &config);
     let _alerting = start_alerting(&net, fleet.targets());
     fleet.kill(&rack(4));
@@ -99,7 +104,8 @@ fn hosts_that_die_during_a_restart_page_although_their_list_is_late() {
 fn no_switch_sidecar_or_known_dead_service_hides_a_later_failure() {
     require_root!("prometheus", "prometheus-alertmanager", "nft");
     let net = Net::new();
-    let (fleet, files) = (Racks::start(&net, 3, 8), folder());
+    let fleet = Racks::start(&net, 3, 8);
+    let files = folder();
     let beat = |service| {
         Process::start(
             &net.fleet,
@@ -149,7 +155,8 @@ fn no_switch_sidecar_or_known_dead_service_hides_a_later_failure() {
 fn maintenance_ends_the_pages_of_groups_that_have_lost_their_hosts() {
     require_root!("nft", "prometheus", "prometheus-alertmanager");
     let net = Net::new();
-    let (fleet, files) = (Racks::start(&net, 6, 8), folder());
+    let fleet = Racks::start(&net, 6, 8);
+    let files = folder();
     let groups = fleet.configure(files.path()).replace("name: web,", "name: web, min_up: 5,");
     let mut receivers = Receivers::start(&net.monitor);
     let daemon = Daemon::run_in(

@@ -35,7 +35,8 @@ fn until_field(daemon: &Daemon<'_>, target: &str, pointer: &str, expected: Optio
 fn neither_backoff_nor_inventory_nor_maintenance_hides_an_outage() {
     require_root!("prometheus", "prometheus-alertmanager", "nft");
     let net = Net::new();
-    let (fleet, files) = (Racks::start(&net, 40, 80), folder());
+    let fleet = Racks::start(&net, 40, 80);
+    let files = folder();
     let [db, new] = ["db.json", "new.json"].map(|name| files.path().join(name));
     fs::write(&new, r#"[{"targets": ["198.19.99.1"]}]"#).unwrap();
     let primary = format!("name: db, overrides: [{{match: {PRIMARY}, incident_after: 0s}}],");

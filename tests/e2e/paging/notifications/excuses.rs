@@ -21,7 +21,8 @@ incidents: {resolve_after: 2s}
 fn database_pages_behind_a_switch_that_only_ignores_pings_in_its_window() {
     require_root!("prometheus", "prometheus-alertmanager");
     let net = Net::new();
-    let (fleet, files) = (Racks::start(&net, 6, 8), folder());
+    let fleet = Racks::start(&net, 6, 8);
+    let files = folder();
     let config = CONFIG.to_owned() + &fleet.configure(files.path());
     let mut receivers = Receivers::start(&net.monitor);
     let daemon = Daemon::run_in(files, &net.monitor, &config);

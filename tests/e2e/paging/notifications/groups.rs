@@ -16,7 +16,8 @@ use super::{Receivers, WITHIN, start_alerting};
 fn hub_with_elastic_pairs_pages_once() {
     require_root!("prometheus", "prometheus-alertmanager");
     let net = Net::new();
-    let (fleet, files) = (Racks::start(&net, 1, 1), folder());
+    let fleet = Racks::start(&net, 1, 1);
+    let files = folder();
     let mut config = "\
 defaults: {interval: 2s, timeout: 1s, late_after: 1s, witnesses: off}
 incidents: {resolve_after: 2s}

@@ -21,7 +21,8 @@ fn shows(browser: &Browser<'_>, selector: &str, pattern: &str) {
 fn outage_that_is_over_before_the_first_scrape_pages_with_its_true_count() {
     require_root!("prometheus", "prometheus-alertmanager");
     let net = Net::new();
-    let (fleet, files) = (Racks::start(&net, 6, 8), folder());
+    let fleet = Racks::start(&net, 6, 8);
+    let files = folder();
     let config =
         format!("{DEFAULTS}incidents: {{resolve_after: 5m}}\n{}", fleet.configure(files.path()));
     let mut receivers = Receivers::start(&net.monitor);
@@ -48,7 +49,8 @@ fn outage_that_is_over_before_the_first_scrape_pages_with_its_true_count() {
 fn page_shows_how_many_hosts_of_a_group_work_now() {
     require_root!("chromium", "chromedriver");
     let net = Net::new();
-    let (fleet, files) = (Racks::start(&net, 3, 12), folder());
+    let fleet = Racks::start(&net, 3, 12);
+    let files = folder();
     let groups = fleet.configure(files.path()).replace("name: web,", "name: web, min_up: 9,");
     let daemon = Daemon::run_in(files, &net.monitor, &format!("{DEFAULTS}{groups}"));
     daemon.until_targets(fleet.targets().into(), "up", WITHIN);
@@ -64,7 +66,8 @@ fn page_shows_how_many_hosts_of_a_group_work_now() {
 fn page_shows_a_dead_site_with_one_count_for_all_owners() {
     require_root!("chromium", "chromedriver");
     let net = Net::new();
-    let (fleet, files) = (Racks::start(&net, 9, 32), folder());
+    let fleet = Racks::start(&net, 9, 32);
+    let files = folder();
     let mut groups = fleet.configure(files.path());
     for team in ["web", "db", "cache"] {
         groups = groups.replace(

@@ -35,7 +35,8 @@ fn assert_no_page_needs_details(daemon: &Daemon<'_>) {
 fn site_pages_once_although_the_scrape_of_details_fails() {
     require_root!("prometheus", "prometheus-alertmanager");
     let net = Net::new();
-    let (fleet, files) = (Racks::start(&net, 9, 20), folder());
+    let fleet = Racks::start(&net, 9, 20);
+    let files = folder();
     let config = CONFIG.to_owned() + &fleet.configure(files.path());
     let mut receivers = Receivers::start(&net.monitor);
     let daemon = Daemon::run_in(files, &net.monitor, &config);

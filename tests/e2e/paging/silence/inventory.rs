@@ -9,7 +9,8 @@ const DEFAULTS: &str = "defaults: {interval: 1s, timeout: 900ms, late_after: 900
 #[test]
 fn renamed_hosts_stay_up_and_share_one_ticket() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let agents = |names: [&str; 4]| {
         let start = |(number, name)| {
             let file = files.path().join(name);
@@ -63,7 +64,8 @@ fn each_group_without_its_targets_gets_a_ticket_that_holds_no_secret() {
     let net = Net::new();
     let racks = Racks::start(&net, 6, 8);
     racks.kill(&host(1, 3));
-    let (files, pager) = (folder(), Pager::start(&[&net.monitor]));
+    let files = folder();
+    let pager = Pager::start(&[&net.monitor]);
     let _slow_list = http::serve(&net.monitor, ([127, 0, 0, 1], 9081).into(), |mut stream| {
         let _ = stream.read(&mut [0; 1024]);
         thread::sleep(Duration::from_secs(40));
@@ -85,7 +87,8 @@ fn each_group_without_its_targets_gets_a_ticket_that_holds_no_secret() {
         PAGER.replace("}]", broken),
         racks.configure(files.path())
     );
-    let (one, batch) = (r#"[{"targets": ["198.19.200.2"]}]"#, files.path().join("batch.json"));
+    let one = r#"[{"targets": ["198.19.200.2"]}]"#;
+    let batch = files.path().join("batch.json");
     fs::write(files.path().join("one.json"), one).unwrap();
     let daemon = Daemon::run_unready(files, &net.monitor, &config);
     daemon.until_targets(u64::from(racks.targets()) - 1, "up", WITHIN);
@@ -127,7 +130,8 @@ fn each_group_without_its_targets_gets_a_ticket_that_holds_no_secret() {
 #[test]
 fn emptied_file_of_a_site_gets_a_ticket_despite_a_restart() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let pager = Pager::start(&[&net.monitor]);
     let lon = r#"[{"targets": ["198.19.2.1"]}]"#;
     for (site, list) in [("ams", "[]"), ("fra", r#"[{"targets": ["198.19.1.1"]}]"#), ("lon", lon)] {
@@ -154,7 +158,8 @@ fn emptied_file_of_a_site_gets_a_ticket_despite_a_restart() {
 #[test]
 fn each_file_that_is_emptied_during_an_upgrade_gets_a_ticket() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let pager = Pager::start(&[&net.monitor]);
     let root = files.path().to_owned();
     let write = |site, list: &str| fs::write(root.join(format!("site-{site}.json")), list).unwrap();

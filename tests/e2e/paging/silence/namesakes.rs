@@ -46,7 +46,8 @@ fn until_state(daemon: &Daemon<'_>, host: &str, state: &str) {
 #[test]
 fn gateway_keeps_its_children_window_action_and_urls_when_a_namesake_appears() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let path = files.path().to_owned();
     let [first, second, child] = ["198.19.0.9", "198.19.0.2", "198.19.0.3"];
     let [first_host, _second_host, child_host] =
@@ -99,7 +100,8 @@ groups:
 #[test]
 fn newcomer_that_is_listed_first_takes_neither_name_nor_window() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let path = files.path().to_owned();
     let [old, new] = ["198.19.0.9", "198.19.0.2"];
     list(&path, "net", &[("gw", old)]);
@@ -127,7 +129,8 @@ fn newcomer_that_is_listed_first_takes_neither_name_nor_window() {
 #[test]
 fn heartbeats_of_staging_do_not_keep_production_alive() {
     require_root!("unshare");
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let dns = Dns::start(&net.monitor);
     dns.set("sql-1.staging.example.org", "198.19.0.2");
     list(files.path(), "prod", &[("sql-1", "198.19.0.1")]);
@@ -162,7 +165,8 @@ fn heartbeats_of_staging_do_not_keep_production_alive() {
 #[test]
 fn undecidable_heartbeats_open_a_ticket_and_kill_no_host() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     // `dual` is one host with two addresses, the hosts `nat` send through a gateway, and `same`
     // is one host in two groups.
     list(
@@ -202,7 +206,8 @@ fn undecidable_heartbeats_open_a_ticket_and_kill_no_host() {
 #[test]
 fn service_at_two_addresses_is_dead_while_it_is_down_and_recovers_at_either() {
     require_root!();
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     list(files.path(), "a", &[("dual", "198.19.0.1")]);
     list(files.path(), "b", &[("dual", "198.19.0.2")]);
     let groups = ["a", "b"].map(|name| group(name, "services: [sql], pings: off")).concat();
@@ -221,7 +226,8 @@ fn service_at_two_addresses_is_dead_while_it_is_down_and_recovers_at_either() {
 fn page_of_a_dead_service_stays_open_while_a_namesake_makes_it_unknown() {
     require_root!();
     for settings in ["probe: icmp", "pings: off"] {
-        let (net, files) = (Net::new(), folder());
+        let net = Net::new();
+        let files = folder();
         let [paris, rome] = ["198.19.0.1", "198.19.0.2"];
         list(files.path(), "paris", &[("till", paris)]);
         list(files.path(), "rome", &[("till", rome)]);
@@ -249,7 +255,8 @@ fn page_of_a_second_address_resolves_only_by_its_boot_and_hides_no_second_outage
     require_root!();
     // Boot 0 is no evidence, and boot 2 is another machine.
     for (boot, left) in [(1, 0), (0, 1), (2, 1)] {
-        let (net, files) = (Net::new(), folder());
+        let net = Net::new();
+        let files = folder();
         let [first, second] = ["198.19.0.1", "198.19.0.2"];
         let _hosts = [("a", first, 1), ("b", second, boot)].map(|(name, address, boot)| {
             list(files.path(), name, &[("dual", address)]);
@@ -285,7 +292,8 @@ fn page_of_a_second_address_resolves_only_by_its_boot_and_hides_no_second_outage
 fn command_for_a_second_address_runs_for_each_outage_without_signed_pings() {
     require_root!();
     for settings in ["probe: icmp", "pings: off"] {
-        let (net, files) = (Net::new(), folder());
+        let net = Net::new();
+        let files = folder();
         list(files.path(), "front", &[("sql-1", "198.19.0.1")]);
         list(files.path(), "back", &[("sql-1", "198.19.0.2")]);
         let settings = format!("services: [agent], {settings}");

@@ -74,7 +74,8 @@ impl<'net> Fleet<'net> {
                 "keys": {"current": "key"}, "host": host, "monitors": self.cluster.addresses(),
                 "socket": format!("{host}.sock"), "reflect": {"listen": [format!("{host}:4862")]},
             });
-            let (file, mut agent) = (self.file(host), Version::Old.program());
+            let file = self.file(host);
+            let mut agent = Version::Old.program();
             fs::write(&file, config.to_string()).unwrap();
             agent.args(["agent", "--config.file"]).arg(file);
             let agent = Process::start(&self.cluster.net.fleet, &mut agent);

@@ -15,7 +15,8 @@ use super::WITHIN;
 
 /// Kills a rack, and then a link that hides a third of the hosts. Each must page once.
 fn assert_pages(rules: &Path) {
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let racks = Racks::start(&net, 6, 4);
     let side = net.monitor.attach("side");
     net.monitor.ip("addr add 198.18.200.1/24 dev side");

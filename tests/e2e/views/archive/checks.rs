@@ -14,7 +14,8 @@ use crate::paging::incidents::FAST;
 #[test]
 fn outage_has_the_reason_of_its_failed_check() {
     require_root!("postgres");
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let database = Postgres::start(&net.fleet, ADDRESS);
     database.change(include_str!("archive-0.5.0.sql"));
     let _reflector = reflect(&net.fleet);

@@ -47,7 +47,8 @@ fn archive_of_0_5_0_is_migrated_and_repaired_after_a_restore() {
 }
 
 fn assert_migrated_and_repaired(dump: &str) {
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let database = Postgres::start(&net.fleet, ADDRESS);
     database.change(dump);
     let old_history = database.read(OLD_HISTORY).unwrap();
@@ -118,7 +119,8 @@ fn assert_migrated_and_repaired(dump: &str) {
 
 /// Sets up a `fault` that strikes an upload once, when it takes the first value of `strikes`.
 fn assert_counted_once_after(fault: &str) {
-    let (net, files) = (Net::new(), folder());
+    let net = Net::new();
+    let files = folder();
     let database = Postgres::start(&net.fleet, ADDRESS);
     let fleet = Racks::start(&net, 6, 4);
     let config =
@@ -176,7 +178,8 @@ fn clusters_keep_their_rows_whatever_their_names() {
     require_root!("postgres");
     let sites = Cluster::new(2);
     let database = Postgres::start(&sites.net.fleet, ADDRESS);
-    let (fleet, files) = (Racks::start(&sites.net, 6, 4), folder());
+    let fleet = Racks::start(&sites.net, 6, 4);
+    let files = folder();
     let section = FAST.to_owned() + &database.section("fra", "silent_after: 9s");
     let config = fleet.configure(files.path()) + &section;
     fleet.kill(&rack(0));

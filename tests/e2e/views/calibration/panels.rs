@@ -141,7 +141,8 @@ impl Panels<'_> {
         scope: &str,
         comparison: &mut Comparison,
     ) {
-        let (title, legend) = (panel["title"].as_str().unwrap(), legend(panel, target));
+        let title = panel["title"].as_str().unwrap();
+        let legend = legend(panel, target);
         let place = format!("{dashboard} dashboard, {title}, {legend}");
         let Some(figure) = Figure::named(legend).or_else(|| Figure::named(title)) else {
             comparison.errors.push(format!("{place}: unknown figure"));
@@ -155,13 +156,14 @@ impl Panels<'_> {
         } else {
             STEP
         };
-        let (query, now) =
-            (expression(dashboard, target, scope, step), *self.scrapes.last().unwrap());
+        let query = expression(dashboard, target, scope, step);
+        let now = *self.scrapes.last().unwrap();
         let start = now[0] - f64::from(if panel["type"] == "table" { 300 } else { STEP });
         // Just after the scrape, because versions of Prometheus differ about a window's start.
         let (before, scrapes) =
             self.scrapes.split_at(self.scrapes.partition_point(|scrape| scrape[0] < start + 0.01));
-        let (mut shown, truth) = (self.ask(&query, now[0] + 0.01, scope), self.truth);
+        let mut shown = self.ask(&query, now[0] + 0.01, scope);
+        let truth = self.truth;
         if figure == Figure::Buckets {
             // Histograms of groups have no site to filter by.
             let scope = if scope.starts_with("site=") { "group=.*" } else { scope };

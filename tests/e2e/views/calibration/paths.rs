@@ -45,7 +45,8 @@ fn until_shown(prometheus: &Prometheus<'_>, query: &str, truth: f64, max_error: 
 
 /// Drops every `nth` ping on one path of four.
 fn lose_on_one_path(nth: u32) -> Behaviour {
-    let (mut answer, mut count) = (answer(), 0_u32);
+    let mut answer = answer();
+    let mut count = 0_u32;
     Box::new(move |ping| {
         let is_on_path = ping.from.port() % 4 == 2;
         count += u32::from(is_on_path);

@@ -103,7 +103,8 @@ fn pauses_of_any_cpu_are_no_stalls() {
 #[test]
 fn repeated_stalls_of_the_monitor_fail_the_calibration() {
     require_root!();
-    let (net, cpus) = (Net::new(), CpuWatch::start());
+    let net = Net::new();
+    let cpus = CpuWatch::start();
     let (line, files) = start_line(&net, links::play);
     let daemon = Daemon::run_in(files, &net.monitor, &links::config("off"));
     let await_pings = || {

@@ -302,7 +302,8 @@ impl Truth {
     /// Counts the replies between two readings whose round-trip time lies in a range. Replies to
     /// retries count only for the upper bound: a measurement need not have them.
     pub fn replies(&self, scope: &str, [first, last]: [Bounds; 2], [min, max]: Bounds) -> Bounds {
-        let (hosts, margin) = (self.hosts(scope), super::DELAY.absolute);
+        let hosts = self.hosts(scope);
+        let margin = super::DELAY.absolute;
         let sure = hosts.iter().flat_map(|host| &host.scheduled).filter(|ping| {
             (first[1]..last[0] - JUDGED_WITHIN).contains(&ping.time)
                 && ping.rtt.is_some_and(|[low, high]| low > min && high + margin <= max)

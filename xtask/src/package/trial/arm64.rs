@@ -39,7 +39,8 @@ pub fn run(root: &Path, release: &Release) -> Result<()> {
         all.find(|built| built.product == product && built.architecture == Architecture::Arm64)
             .context("nothing was built for arm64")
     };
-    let (programs, agent) = (for_arm64(Product::Full)?, for_arm64(Product::Agent)?);
+    let programs = for_arm64(Product::Full)?;
+    let agent = for_arm64(Product::Agent)?;
     let emulator = setup::arm_emulator(root)?;
     let kernel = DebianKernel::get(root, KERNEL, Flavour::CloudArm64)?;
     let mut machine = Machine::foreign(root, &kernel, &MODULES)?;

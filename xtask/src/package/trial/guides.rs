@@ -90,7 +90,8 @@ impl Fleet {
     }
 
     fn play(&mut self, play: &Play, event: &Event) -> Result<()> {
-        let (before, begun) = (self.counts()?, Instant::now());
+        let before = self.counts()?;
+        let begun = Instant::now();
         match event.fault {
             Fault::Script(script) => drop(self.host.run(script)?),
             Fault::UntilPaged { cause, repair } => {
@@ -111,7 +112,8 @@ impl Fleet {
         thread::sleep(AFTERMATH);
         let after = self.counts()?;
         let [restarts, pages] = [0, 1].map(|count| after[count] - before[count]);
-        let (set_up, name) = (play.set_up.name(), event.name);
+        let set_up = play.set_up.name();
+        let name = event.name;
         println!("{set_up:<26} {name:<24} {restarts} restarts  {pages} pages  over in {seconds} s");
         ensure!(
             restarts == event.restarts && event.pages.contains(&pages),

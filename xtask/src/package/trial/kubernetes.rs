@@ -107,7 +107,8 @@ impl Nodes<'_> {
     /// ready, and never finishes terminating.
     fn advance(&self, pod: &Value, live: &[&str]) -> Result<bool> {
         let text = |pointer| pod.pointer(pointer).and_then(Value::as_str).context(pointer);
-        let (name, node) = (text("/metadata/name")?, text(NODE_OF_POD)?);
+        let name = text("/metadata/name")?;
+        let node = text(NODE_OF_POD)?;
         let is_live = live.contains(&node);
         let ready = if is_live { "True" } else { "False" };
         let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();

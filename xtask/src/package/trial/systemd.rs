@@ -106,7 +106,8 @@ pub(super) fn disk(root: &Path) -> Result<PathBuf> {
         return Ok(disk);
     }
     println!("installing Debian {RELEASE} to {}", disk.display());
-    let (tree, partial) = (disk.with_extension("tree"), disk.with_extension("partial"));
+    let tree = disk.with_extension("tree");
+    let partial = disk.with_extension("partial");
     if tree.exists() {
         fs::remove_dir_all(&tree)?;
     }

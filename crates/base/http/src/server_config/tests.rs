@@ -60,7 +60,8 @@ async fn clients_may_need_a_certificate() {
         identity: Some((identity.clone(), identity)),
         ..TlsOptions::default()
     });
-    let (stranger, known) = (stranger.unwrap(), known.unwrap());
+    let stranger = stranger.unwrap();
+    let known = known.unwrap();
     let tls = "cert_file: identity.pem, key_file: identity.pem";
     let verified = "client_auth_type: RequireAndVerifyClientCert, client_ca_file: identity.pem";
     for (config, serves_stranger, serves_known) in [

@@ -176,7 +176,8 @@ fn read_clients(field: &Field<'_>, has_ca: bool) -> Option<Arc<[AltName]>> {
     if !has_ca {
         field.report("requires client_ca_file and client_auth_type: RequireAndVerifyClientCert; add them, or remove this key");
     } else if field.nodes().is_empty() {
-        let (place, path) = (field.problems.name(field.place), field.path);
+        let place = field.problems.name(field.place);
+        let path = field.path;
         tracing::warn!(
             "{place}: {path} is empty, so no client can connect; remove the key to admit every valid certificate"
         );

@@ -36,7 +36,8 @@ impl VethPair {
     /// # Errors
     /// Without `CAP_SYS_ADMIN` and `CAP_NET_ADMIN`, or if the kernel has no veth driver.
     pub fn new(hosts: Ipv4Addr, prefix: u8) -> io::Result<Self> {
-        let (near, far) = (Namespace::new()?, Namespace::new()?);
+        let near = Namespace::new()?;
+        let far = Namespace::new()?;
         let route = || RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(hosts, prefix);
         configure(&near, async |netlink| {
             let pair = LinkVeth::new(NEAR_LINK, FAR_LINK);

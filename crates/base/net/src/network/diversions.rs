@@ -209,7 +209,8 @@ mod tests {
 
     fn rule(action: RuleAction, table: u32, selectors: &[RuleAttribute]) -> RuleMessage {
         let mut rule = RuleMessage::default();
-        (rule.header.family, rule.header.action) = (AddressFamily::Inet, action);
+        rule.header.family = AddressFamily::Inet;
+        rule.header.action = action;
         rule.header.dst_len = 25;
         rule.attributes = [selectors, &[RuleAttribute::Table(table)]].concat();
         rule
@@ -230,7 +231,8 @@ mod tests {
         let before_main =
             |action, selectors: &[_]| diverted(&[rule(action, 52, selectors), main()]);
         let to = RuleAttribute::Destination([192, 0, 2, 128].into());
-        let (mark, to) = ([RuleAttribute::FwMark(7)], [to]);
+        let mark = [RuleAttribute::FwMark(7)];
+        let to = [to];
         assert_eq!(before_main(ToTable, &[]), [true, true, false]);
         assert_eq!(before_main(ToTable, &mark), [true, true, false]);
         assert_eq!(before_main(ToTable, &to), [false, true, false]);

@@ -96,8 +96,10 @@ pub(super) fn notifications(protocol: Option<Protocol>, groups: u32) -> BoxStrea
 /// Makes the kernel dump only what the request selects. Before Linux 4.20 it dumps everything.
 fn heed_filters(socket: &OwnedFd) {
     let on: libc::c_int = 1;
-    let (level, option) = (libc::SOL_NETLINK, libc::NETLINK_GET_STRICT_CHK);
-    let (value, size) = ((&raw const on).cast(), size_of_val(&on) as libc::socklen_t);
+    let level = libc::SOL_NETLINK;
+    let option = libc::NETLINK_GET_STRICT_CHK;
+    let value = (&raw const on).cast();
+    let size = size_of_val(&on) as libc::socklen_t;
     // SAFETY: pointer and size belong to a value that outlives the call.
     unsafe { libc::setsockopt(socket.as_raw_fd(), level, option, value, size) };
 }

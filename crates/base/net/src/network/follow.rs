@@ -219,7 +219,8 @@ impl NetlinkConnection {
                 // The backlog ends only with an empty queue, and a full queue delays no reading.
                 biased;
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
-                    (due, is_backlog) = (None, true);
+                    due = None;
+                    is_backlog = true;
                     let read = timeout(READ_TIMEOUT, read(&self.handle)).await;
                     to.send_network(read.context("the kernel does not answer by netlink")??);
                     continue;
@@ -244,7 +245,8 @@ impl NetlinkConnection {
                     due.get_or_insert_with(|| Instant::now() + SETTLE);
                 }
                 NetlinkChange::Lost => {
-                    (due, is_backlog) = (None, true);
+                    due = None;
+                    is_backlog = true;
                     to.send(read_all(&self.handle).await?);
                 }
             }

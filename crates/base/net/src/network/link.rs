@@ -111,7 +111,8 @@ impl Link {
             vlan: None,
             master: None,
         };
-        let (mut parent, mut is_elsewhere) = (None, false);
+        let mut parent = None;
+        let mut is_elsewhere = false;
         for attribute in message.attributes {
             match attribute {
                 LinkAttribute::IfName(name) => link.name = name,

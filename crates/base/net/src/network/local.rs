@@ -23,7 +23,8 @@ pub fn local_prefixes() -> io::Result<Vec<IpNet>> {
     for family in [libc::AF_INET, libc::AF_INET6] {
         // `struct rtmsg`.
         let mut request = [0; 12];
-        (request[0], request[4]) = (family as u8, LOCAL_TABLE as u8);
+        request[0] = family as u8;
+        request[4] = LOCAL_TABLE as u8;
         let each = |route: &[u8]| {
             let route = RouteMessage::parse(route).ok();
             let route = route.filter(|route| route.header.kind == RouteType::Local);

@@ -81,7 +81,8 @@ pub struct FrameLosses {
 impl FrameLosses {
     /// Returns the frames that an interface has lost since the last call, if there are any.
     pub fn poll(&mut self, link: &Link, veth: VethFacts) -> Option<FrameLoss> {
-        let (at, counts) = (clock::monotonic(), read(link, veth));
+        let at = clock::monotonic();
+        let counts = read(link, veth);
         let (since, before) = self.polled.insert(link.index, (at, counts))?;
         let frames = counts.lost_since(before);
         if frames > 0 {
@@ -107,7 +108,8 @@ impl FrameLosses {
         if judged.is_some_and(|&(since, _)| at.since(since) < nanos(MIN_WINDOW)) {
             return self.lossy.contains(&link.index);
         }
-        let (interface, now) = (&link.name, read(link, veth));
+        let interface = &link.name;
+        let now = read(link, veth);
         let before = self.judged.insert(link.index, (at, now));
         let is_lossy = before.is_some_and(|(_, before)| now.is_lossy_since(before));
         if is_lossy && self.lossy.insert(link.index) {

@@ -43,7 +43,8 @@ impl Neighbour {
         if header.flags.contains(NeighbourFlags::Proxy) {
             return None;
         }
-        let (mut address, mut mac) = (None, None);
+        let mut address = None;
+        let mut mac = None;
         for attribute in &message.attributes {
             match attribute {
                 NeighbourAttribute::Destination(NeighbourAddress::Inet(v4)) => {

@@ -71,7 +71,8 @@ impl RouteFilter {
     /// Takes a reading that began after the last call of [`Self::skip`].
     pub(super) fn set_network(&self, network: Arc<Network>) {
         self.0.send_modify(|state| {
-            (state.network, state.is_stale) = (network, false);
+            state.network = network;
+            state.is_stale = false;
             state.unread.clear();
         });
     }
@@ -189,7 +190,8 @@ mod tests {
     #[test]
     fn ranges_have_exactly_the_watched_addresses() {
         let address = |last| IpAddr::from([255, 255, 255, last]);
-        let (batches, mut set) = ([[3, 1, 2, 9, 255], [2, 5, 8, 254, 255]], AddressSet::default());
+        let batches = [[3, 1, 2, 9, 255], [2, 5, 8, 254, 255]];
+        let mut set = AddressSet::default();
         for batch in batches {
             set.extend(batch.map(address));
         }
@@ -202,7 +204,8 @@ mod tests {
 
     #[test]
     fn local_routes_and_their_replacements_are_read() {
-        let (filter, plain) = (watching(&[]), on_link("192.0.2.0/24", 2));
+        let filter = watching(&[]);
+        let plain = on_link("192.0.2.0/24", 2);
         let mut local = plain.clone();
         local.header.kind = RouteType::Local;
         assert!(filter.skip(&plain, false) && !filter.skip(&local, false));
@@ -229,7 +232,8 @@ mod tests {
         assert!(filter.until_stale().now_or_never().is_none());
         filter.watch([[192, 0, 2, 1].into()]);
         assert!(filter.until_stale().now_or_never().is_some());
-        let (mut waiting, read) = (pin!(filter.network()), Arc::<Network>::default());
+        let mut waiting = pin!(filter.network());
+        let read = Arc::<Network>::default();
         assert!(waiting.as_mut().now_or_never().is_none());
         filter.set_network(read.clone());
         assert!(Arc::ptr_eq(&waiting.now_or_never().unwrap(), &read));

@@ -127,7 +127,8 @@ impl Routes {
         let Some(key) = RouteKey::read(message).filter(RouteKey::is_followed) else {
             return;
         };
-        let (prefix, rank) = (key.prefix, (key.table != LOCAL_TABLE, key.metric));
+        let prefix = key.prefix;
+        let rank = (key.table != LOCAL_TABLE, key.metric);
         if message.header.kind == RouteType::Local {
             self.local.push(prefix);
         }
@@ -183,7 +184,9 @@ impl RouteKey {
     /// Returns `None` for an entry of the kernel's cache.
     pub(super) fn read(message: &RouteMessage) -> Option<Self> {
         let header = &message.header;
-        let (mut table, mut metric, mut destination) = (u32::from(header.table), 0, None);
+        let mut table = u32::from(header.table);
+        let mut metric = 0;
+        let mut destination = None;
         for attribute in &message.attributes {
             match attribute {
                 RouteAttribute::Table(number) => table = *number,

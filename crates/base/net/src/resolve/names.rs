@@ -133,7 +133,8 @@ impl Names {
             if let (Some(_), Some(due)) = (&known.failure, known.due) {
                 self.queue.remove(&(due, name.clone()));
                 self.queue.insert((now, name.clone()));
-                (known.due, known.failures) = (Some(now), 0);
+                known.due = Some(now);
+                known.failures = 0;
             }
         }
     }
@@ -180,7 +181,8 @@ impl Names {
         let Some(known) = self.known.get_mut(name) else {
             return Change::None;
         };
-        let (before, other_before) = (known.address, known.other);
+        let before = known.address;
+        let other_before = known.other;
         let had_failed = known.failure.take();
         // A partial answer never moves a host. But some names, as in mDNS, get only doubtful
         // answers. Such a name follows them, except from IPv4 to IPv6.
@@ -200,7 +202,8 @@ impl Names {
         known.earliest = answer.is_ok().then(|| now + MIN_TTL.max(known.interval));
         let pause = match answer {
             Ok(found) => {
-                (known.failures, known.vanished) = (0, None);
+                known.failures = 0;
+                known.vanished = None;
                 // An IPv6 address from a partial answer yields to the first A record.
                 let yields = !known.is_certain && found.addresses.iter().any(IpAddr::is_ipv4);
                 known.address = choose(if yields { ipv4 } else { before }, &found.addresses);
@@ -247,7 +250,8 @@ impl Names {
     /// Returns all addresses that are known.
     pub fn addresses(&self) -> Addresses {
         let probed = self.known.iter().filter_map(|(name, known)| {
-            let (usual, other) = (known.address?, known.other);
+            let usual = known.address?;
+            let other = known.other;
             Some((name.clone(), HostAddresses { usual, other }))
         });
         let all = self.known.iter();

@@ -53,9 +53,12 @@ impl System {
         let dns = self.dns.as_ref().map_err(|error| self.no_answer(error))?;
         // `from_ascii` skips IDNA's rules for host names, which forbid underscores.
         let name = Name::from_ascii(name).map_err(|error| self.no_answer(&error))?;
-        let (mut doubt, mut missing) = (None, Unresolved::NoSuchName);
+        let mut doubt = None;
+        let mut missing = Unresolved::NoSuchName;
         for name in self.full_names(&name) {
-            let (mut all, mut valid_until, mut ipv6_failure) = (Vec::new(), None, None);
+            let mut all = Vec::new();
+            let mut valid_until = None;
+            let mut ipv6_failure = None;
             let v4 = addresses(dns, name.clone(), RecordType::A);
             let v6 = addresses(dns, name, RecordType::AAAA);
             let (v4, v6) = tokio::join!(v4, v6);
@@ -285,7 +288,8 @@ mod tests {
     #[tokio::test]
     async fn silent_server_does_not_hide_the_next() {
         let bind = || UdpSocket::bind((Ipv4Addr::LOCALHOST, 0));
-        let (silent, other) = (bind().await.unwrap(), bind().await.unwrap());
+        let silent = bind().await.unwrap();
+        let other = bind().await.unwrap();
         let servers = [&silent, &other].map(|socket| {
             let mut server = NameServerConfig::udp(Ipv4Addr::LOCALHOST.into());
             server.connections[0].port = socket.local_addr().unwrap().port();
@@ -303,7 +307,8 @@ mod tests {
     async fn second_server_is_asked_only_if_the_first_fails_or_rotate_is_set() {
         const WILDCARD: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 1);
         let bind = || UdpSocket::bind((Ipv4Addr::LOCALHOST, 0));
-        let (inner, public) = (bind().await.unwrap(), bind().await.unwrap());
+        let inner = bind().await.unwrap();
+        let public = bind().await.unwrap();
         let servers = [&inner, &public].map(|socket| {
             let mut server = NameServerConfig::udp(Ipv4Addr::LOCALHOST.into());
             server.connections[0].port = socket.local_addr().unwrap().port();

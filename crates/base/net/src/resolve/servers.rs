@@ -84,7 +84,8 @@ impl NameServers {
 impl NameServer {
     /// Asks this server, and leaves time for those that have not been asked yet.
     async fn ask_briefly(&self, name: Name, kind: RecordType) -> Result<Lookup, NetError> {
-        let (asked_at, silent_since) = (Instant::now(), self.history().silent_since);
+        let asked_at = Instant::now();
+        let silent_since = self.history().silent_since;
         let is_silent = silent_since.is_some_and(|since| asked_at < since + SILENT_FOR);
         let limit = if is_silent { SILENT_TIMEOUT } else { TIMEOUT };
         let result = timeout(limit, self.resolver.lookup(name, kind)).await;

@@ -251,7 +251,8 @@ mod tests {
     #[test]
     fn unusable_addresses_are_no_answer() {
         let parse = |text: &str| text.parse::<IpAddr>().unwrap();
-        let (good, bad) = (parse("192.0.2.1"), parse("0.0.0.0"));
+        let good = parse("192.0.2.1");
+        let bad = parse("0.0.0.0");
         let ttl = Duration::from_secs(9);
         let found = usable(vec![bad, good], ttl, None).unwrap();
         assert_eq!(found.addresses, [good]);

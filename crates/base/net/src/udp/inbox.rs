@@ -170,7 +170,8 @@ impl<const ROOM: usize> Inbox<ROOM> {
                 datagram.received_realtime = realtime;
                 datagram.received = monotonic(realtime, self.offset, self.read_at);
             } else if let Some((local, interface)) = destination(control) {
-                (datagram.local, datagram.interface) = (Some(local), interface);
+                datagram.local = Some(local);
+                datagram.interface = interface;
             } else if let (libc::SOL_IP, libc::IP_TTL, data)
             | (libc::SOL_IPV6, libc::IPV6_HOPLIMIT, data) = control
             {
@@ -269,7 +270,8 @@ mod tests {
 
     #[test]
     fn clock_set_back_makes_no_pong_late() {
-        let (boot, second) = (1_700_000_000_000_000_000, 1_000_000_000);
+        let boot = 1_700_000_000_000_000_000;
+        let second = 1_000_000_000;
         let received = Moment(5 * second);
         let read_at = received + 40_000;
         let stamp = boot + received.0;

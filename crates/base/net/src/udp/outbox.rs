@@ -173,7 +173,9 @@ fn write_control<T: Copy>(control: &mut [u8], level: i32, kind: i32, value: T) -
     // SAFETY: its fields are numbers, so zeros are valid. Some C libraries have private padding, so it cannot be written as a
     // literal.
     let mut head: libc::cmsghdr = unsafe { std::mem::zeroed() };
-    (head.cmsg_len, head.cmsg_level, head.cmsg_type) = (length as _, level, kind);
+    head.cmsg_len = length as _;
+    head.cmsg_level = level;
+    head.cmsg_type = kind;
     let (to, data) = control.split_at_mut(length - size_of::<T>());
     let to = to.as_mut_ptr().cast::<libc::cmsghdr>();
     // SAFETY: the data of a control message follow its header, so there is room for the header before them.

@@ -28,7 +28,8 @@ use heartprobe_os::clock;
 #[test]
 fn batch_arrives_with_its_times() {
     for local in ["127.0.0.1:0", "[::1]:0"] {
-        let (from, to) = (socket(local), socket(local));
+        let from = socket(local);
+        let to = socket(local);
         let mut outbox = Outbox::new();
         for n in 0..8 {
             outbox.push(to.local_addr().unwrap(), None, [n; LEN]);
@@ -56,7 +57,8 @@ fn batch_arrives_with_its_times() {
 
 #[test]
 fn message_leaves_from_the_requested_address() {
-    let (from, to) = (socket("0.0.0.0:0"), socket("127.0.0.1:0"));
+    let from = socket("0.0.0.0:0");
+    let to = socket("127.0.0.1:0");
     let mut outbox = Outbox::new();
     let source: IpAddr = "127.9.8.7".parse().unwrap();
     outbox.push(to.local_addr().unwrap(), Some(source), [0; LEN]);
@@ -106,7 +108,8 @@ fn closed_port_is_reported_for_its_address_only() {
 #[test]
 fn closed_port_hides_no_waiting_messages() {
     for local in ["127.0.0.1:0", "[::1]:0"] {
-        let (from, friend) = (socket(local), socket(local));
+        let from = socket(local);
+        let friend = socket(local);
         let mut outbox = Outbox::new();
         outbox.push(from.local_addr().unwrap(), None, [7; LEN]);
         friend.send(&mut outbox, 0).unwrap();
@@ -124,7 +127,8 @@ fn closed_port_hides_no_waiting_messages() {
 
 #[test]
 fn destination_without_route_fails_alone() {
-    let (from, to) = (socket("127.0.0.1:0"), socket("127.0.0.1:0"));
+    let from = socket("127.0.0.1:0");
+    let to = socket("127.0.0.1:0");
     let mut outbox = Outbox::new();
     let good = to.local_addr().unwrap();
     // A socket on loopback cannot reach other machines, so nothing leaves this one.
@@ -138,7 +142,8 @@ fn destination_without_route_fails_alone() {
 
 #[test]
 fn outbox_keeps_every_message_of_a_large_batch() {
-    let (from, to) = (socket("127.0.0.1:0"), socket("127.0.0.1:0"));
+    let from = socket("127.0.0.1:0");
+    let to = socket("127.0.0.1:0");
     let mut outbox = Outbox::new();
     // More than the kernel takes in one call.
     let count = 1500;
@@ -154,7 +159,8 @@ fn outbox_keeps_every_message_of_a_large_batch() {
 
 #[test]
 fn wait_ends_for_each_reason() {
-    let (from, to) = (socket("127.0.0.1:0"), socket("127.0.0.1:0"));
+    let from = socket("127.0.0.1:0");
+    let to = socket("127.0.0.1:0");
     let waker = Waker::new().unwrap();
     let far = || clock::monotonic() + 30_000_000_000;
 
@@ -189,7 +195,8 @@ fn lost_datagrams_are_counted() {
     for _ in 0..sent {
         from.send_to(&[0; LEN], to.local_addr().unwrap()).unwrap();
     }
-    let (mut dropped, mut received) = (0, 0);
+    let mut dropped = 0;
+    let mut received = 0;
     until(|| {
         // Also while earlier datagrams wait, and no later one arrives.
         dropped += to.take_dropped() as usize;

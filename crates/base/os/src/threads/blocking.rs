@@ -58,7 +58,8 @@ pub fn spawn<T: Send + 'static>(
         let thread = thread::Builder::new().name(name.into()).spawn(run)?;
         return Ok(Thread(Kind::Real(thread)));
     };
-    let ((done, result), running) = (mpsc::channel(), Arc::new(()));
+    let (done, result) = mpsc::channel();
+    let running = Arc::new(());
     let thread = Thread(Kind::Simulated(result, Arc::downgrade(&running)));
     os.spawn(Box::new(move || drop((done.send(run()), running))));
     Ok(thread)

@@ -32,7 +32,8 @@ struct Draft<'a> {
 pub fn groups(job: &ScrapeJob<'_>, modules: &[ProbeModule]) -> Vec<ImportedGroup> {
     let mut left_out = ImportedGroup::new(job.name);
     job.name_dropped(&mut left_out);
-    let (mut groups, mut takes_lists) = (Vec::new(), false);
+    let mut groups = Vec::new();
+    let mut takes_lists = false;
     for set in blackbox::sets(modules) {
         let mut draft = Draft::default();
         draft.group.probe = set[0].probe;

@@ -62,7 +62,9 @@ pub fn too_many() -> String {
 /// Reads a list, and stops at too many different lines: parsing them would take gigabytes.
 fn read_bounded(source: impl Read, max_lines: usize) -> io::Result<Vec<u8>> {
     let mut source = BufReader::new(source.take(MAX_BYTES + 1));
-    let (mut bytes, mut seen, hasher) = (Vec::new(), HashSet::default(), RandomState::default());
+    let mut bytes = Vec::new();
+    let mut seen = HashSet::default();
+    let hasher = RandomState::default();
     while let length @ 1.. = source.read_until(b'\n', &mut bytes)? {
         for line in bytes[bytes.len() - length..].split(|&byte| byte == b'\r') {
             if !line.trim_ascii_start().starts_with(b"#")

@@ -201,10 +201,12 @@ impl BeatSchedule {
         faults: Faults<'_>,
         send: &mut impl FnMut(usize, Address, &Packet),
     ) {
-        let (senders, mut awaits_ack) = (self.senders.len() as u64, false);
+        let senders = self.senders.len() as u64;
+        let mut awaits_ack = false;
         // A newer heartbeat replaces an older one.
         for turn in turns.start.max(self.next_turn.saturating_sub(senders))..turns.end {
-            let (place, seq) = ((turn % senders) as usize, (turn / senders) as u32 + 1);
+            let place = (turn % senders) as usize;
+            let seq = (turn / senders) as u32 + 1;
             awaits_ack |= self.transmit((place, seq), repeat, now, faults, send);
         }
         if awaits_ack && repeat < REPEATS {
@@ -232,7 +234,8 @@ impl BeatSchedule {
             return false;
         }
         let packet = self.beat(place, seq).encode(&Key::default());
-        let (sender, unanswered) = (&mut self.senders[place], &mut self.unanswered[links]);
+        let sender = &mut self.senders[place];
+        let unanswered = &mut self.unanswered[links];
         let delivery = faults(Transmission {
             host: sender.address,
             service: sender.service,

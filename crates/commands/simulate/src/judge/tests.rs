@@ -168,7 +168,8 @@ fn verdicts_of_a_delayed_publisher_are_late_until_it_counts_as_stalled() {
 
 #[test]
 fn relapse_of_a_monitor_that_had_caught_up_is_false() {
-    let (fleet, mut scrapes) = (fleet(1), 0);
+    let fleet = fleet(1);
+    let mut scrapes = 0;
     let judge = watch(&fleet, SECOND, 0, |number, state| {
         scrapes += u32::from(number == 0);
         let relapses = scrapes == 37 && fleet.role(number) == HostRole::Outage;
@@ -207,7 +208,8 @@ fn slow_machine_excuses_no_false_verdict() {
 
 /// Returns the false verdicts in one scrape, which has all hosts of a role in a state and ignores the others.
 fn false_verdicts(role: HostRole, held: State, between: [u64; 2], slowness: Slowness) -> usize {
-    let (fleet, mut judge) = (fleet(1), Judge::new(rules()));
+    let fleet = fleet(1);
+    let mut judge = Judge::new(rules());
     judge.settled = Some(START);
     let state = |number| {
         if fleet.role(number) == role { held } else { State::Unknown }

@@ -125,7 +125,8 @@ async fn checks(
     wait_for_change(&catalog, &query, |_| true).await;
     let started = Instant::now();
     let answer = in_background(move || {
-        let (index, overview) = (catalog.index(), catalog.live.overview());
+        let index = catalog.index();
+        let overview = catalog.live.overview();
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         for (host, target) in overview.fleet.iter() {
             let group = overview.fleet.class_of(target).group;
@@ -204,7 +205,8 @@ async fn search(
     list: impl FnOnce(&Overview<'_>, &str) -> Value + Send + 'static,
 ) -> Response {
     in_background(move || {
-        let (index, overview) = (catalog.index(), catalog.live.overview());
+        let index = catalog.index();
+        let overview = catalog.live.overview();
         match overview.fleet.unread_list_of(&group) {
             // After an error clients keep the instances that they know.
             Some(list) => (StatusCode::SERVICE_UNAVAILABLE, format!("{list}\n")).into_response(),

@@ -97,7 +97,8 @@ mod tests {
 
     impl Trial {
         fn new(receiver: Option<ReceiverId>) -> Self {
-            let (mut orders, now) = (Orders::new(8, true), Moment(0));
+            let mut orders = Orders::new(8, true);
+            let now = Moment(0);
             if let Some(receiver) = receiver {
                 orders.configure(receiver, false, now);
             }

@@ -55,7 +55,8 @@ fn actions_are_listed_only_on_request_and_no_page_size_loses_one() {
         });
     }
     let all_pages = |query: &str| {
-        let (mut rows, mut after) = (Vec::new(), String::new());
+        let mut rows = Vec::new();
+        let mut after = String::new();
         loop {
             let answer = server.get(&format!("/api/v1/events?{query}{after}"));
             let page: Value = serde_json::from_slice(&answer.body).unwrap();

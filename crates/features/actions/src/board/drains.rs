@@ -105,7 +105,8 @@ impl<'a> Drains<'a> {
 
 /// Returns the highest number of hosts that were drained at one time, and at least 1.
 pub(super) fn peak(records: &[Arc<ActionRecord>]) -> usize {
-    let (mut drained, mut peak) = (HashMap::<&TargetId, HashSet<_>>::new(), 1);
+    let mut drained = HashMap::<&TargetId, HashSet<_>>::new();
+    let mut peak = 1;
     // A host gets a slot at the instant at which another leaves it, and their records have any
     // order.
     for instant in records.chunk_by(|one, next| one.time == next.time) {

@@ -164,7 +164,8 @@ impl ActionBoard {
         target: &TargetId,
         down_since: impl Fn(&str) -> Option<u64>,
     ) -> Vec<ActionEffect> {
-        let (rules, mut effects) = (self.effects.load(), Vec::new());
+        let rules = self.effects.load();
+        let mut effects = Vec::new();
         for rule in rules.iter() {
             let entries = rule.of_target(target);
             effects.extend(entries.map(|entry| rule.describe(entry, &self.log)));
@@ -201,7 +202,8 @@ impl ActionBoard {
         fleet: &Arc<Fleet>,
         is_wanted: impl Fn(TargetIndex) -> bool,
     ) -> Vec<TargetIndex> {
-        let (rules, mut all) = (self.effects.load(), Vec::new());
+        let rules = self.effects.load();
+        let mut all = Vec::new();
         for rule in (rules.iter()).filter(|rule| rule.method == ActionMethod::Drain) {
             let active = rule.drained.get(fleet, || {
                 let active = rule.subjects.iter().zip(0..);

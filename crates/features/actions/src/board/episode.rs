@@ -60,7 +60,8 @@ fn services_of(run: &[Arc<ActionRecord>]) -> impl Iterator<Item = &str> {
 
 /// Returns whether a run can have been an attempt to mend an incident.
 fn is_related(run: &[Arc<ActionRecord>], incident: &Incident) -> bool {
-    let (headline, mut services) = (&incident.headline, services_of(run).peekable());
+    let headline = &incident.headline;
+    let mut services = services_of(run).peekable();
     if services.peek().is_none() || headline.short_group().is_some() {
         return true;
     }
@@ -98,7 +99,8 @@ impl ActionBoard {
         let mut found = Vec::new();
         for action in by_action(self.log.of_target(host)) {
             let mut is_in_effect = self.is_in_effect(&action[0]);
-            let (mut earliest, first) = (u64::MAX, found.len());
+            let mut earliest = u64::MAX;
+            let first = found.len();
             for run in runs(&action).rev() {
                 let is_over = !std::mem::take(&mut is_in_effect);
                 let Some(since) = since(run) else {

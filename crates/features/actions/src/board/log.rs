@@ -44,7 +44,8 @@ impl ActionLog {
 
     /// Adds a record, unless the log has it already or has no room for one that is so old.
     pub fn add(&self, mut record: ActionRecord) {
-        let (mut records, key) = (self.records(), record.target.key());
+        let mut records = self.records();
+        let key = record.target.key();
         if record.method == ActionMethod::Unknown
             || record.step == ActionStep::Unknown
             || !records.accepts(key, &record)
@@ -63,7 +64,8 @@ impl ActionLog {
     /// Adds the records of another log. Returns whether they keep their numbers of arrival, as they
     /// do if this log has had none.
     pub fn merge(&self, other: &Self) -> bool {
-        let (theirs, mut records) = (std::mem::take(&mut *other.records()), self.records());
+        let theirs = std::mem::take(&mut *other.records());
+        let mut records = self.records();
         if self.newest() == 0 {
             *records = theirs;
             self.last.send_replace(other.newest());

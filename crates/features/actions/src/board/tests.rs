@@ -66,15 +66,16 @@ fn outage_of(names: &[&str]) -> Incident {
 }
 
 fn of_service(service: &str, mut incident: Incident) -> Incident {
-    (incident.headline.kind, incident.headline.service) =
-        (IncidentKind::Service, Some(service.into()));
+    incident.headline.kind = IncidentKind::Service;
+    incident.headline.service = Some(service.into());
     incident
 }
 
 /// Has an incident recover at a second, and close five minutes later.
 fn closed(mut incident: Incident, second: i64) -> Incident {
     let recovered = SINCE.saturating_add_signed(1_000 * second);
-    (incident.recovered, incident.headline.ended) = (Some(recovered), Some(recovered + 300_000));
+    incident.recovered = Some(recovered);
+    incident.headline.ended = Some(recovered + 300_000);
     incident
 }
 
@@ -172,7 +173,8 @@ fn drains(board: &ActionBoard, names: &[&str]) {
 
 #[test]
 fn old_drain_counts_only_if_it_lasted_into_the_outage() {
-    let (board, outage) = (board(&[(-3_600, Drain, Started)]), outage_of(&["a"]));
+    let board = board(&[(-3_600, Drain, Started)]);
+    let outage = outage_of(&["a"]);
     assert_eq!(tried(&board, &outage), "");
     drains(&board, &["a"]);
     assert_eq!(tried(&board, &outage), "drained at 03:26:40");
@@ -217,10 +219,12 @@ fn page_mentions_the_drains_of_several_rules_once() {
 
 #[test]
 fn page_for_a_group_has_its_hosts_and_a_mild_incident_claims_nothing() {
-    let (board, mut incident) = (board(&[(60, Command, Started)]), outage_of(&[]));
+    let board = board(&[(60, Command, Started)]);
+    let mut incident = outage_of(&[]);
     assert_eq!(tried(&board, &incident), "");
     incident.headline.scope = IncidentScope::label("group", "web");
-    (incident.headline.rule, incident.headline.total) = (Rule::NoneUp, 0);
+    incident.headline.rule = Rule::NoneUp;
+    incident.headline.total = 0;
     assert_eq!(tried(&board, &incident), "rule restart ran once on 1 host at 04:27:40");
     let mut lossy = outage_of(&["a"]);
     lossy.headline.kind = IncidentKind::Loss;
@@ -229,7 +233,8 @@ fn page_for_a_group_has_its_hosts_and_a_mild_incident_claims_nothing() {
 
 #[test]
 fn text_for_prometheus_stops_changing() {
-    let (live, outage) = (sample().live, outage_of(&["a"]));
+    let live = sample().live;
+    let outage = outage_of(&["a"]);
     let board = ActionBoard::attach(&live);
     let texts = (0..50).map(|minute| {
         let step = if minute == 0 { Started } else { Repeated };
@@ -244,7 +249,8 @@ fn text_for_prometheus_stops_changing() {
 
 #[test]
 fn hosts_of_a_large_incident_are_counted_and_share_rows() {
-    let (board, names) = (board(&[]), ["a", "b", "c", "d", "e"]);
+    let board = board(&[]);
+    let names = ["a", "b", "c", "d", "e"];
     for (second, name) in (1..).zip(names) {
         board.log.add(record(name, second, Drain, Started));
     }
@@ -340,7 +346,8 @@ fn drain_that_several_monitors_record_is_listed_once() {
 
 #[test]
 fn full_log_drops_its_oldest_records_and_refuses_their_return() {
-    let (log, all) = (board(&[]).log, (0, 0)..(u64::MAX, 0));
+    let log = board(&[]).log;
+    let all = (0, 0)..(u64::MAX, 0);
     let add = |name: &str, second| log.add(record(name, second as i64, Command, Started));
     add("quiet", 0);
     (1..=2 * MAX_PER_TARGET).for_each(|second| add("looping", second));

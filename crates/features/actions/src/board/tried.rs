@@ -40,7 +40,8 @@ impl ActionBoard {
             return None;
         }
         let records = self.of_members(incident, others);
-        let (drains, is_open) = (Drains::of(&records), incident.headline.ended.is_none());
+        let drains = Drains::of(&records);
+        let is_open = incident.headline.ended.is_none();
         let counted = records.iter().enumerate();
         let counted =
             counted.filter(|(position, one)| !(is_open && drains.is_past(*position, one)));

@@ -183,7 +183,8 @@ impl<'a> RuleVerdicts<'a> {
 
     /// Returns the earliest time at which a host that misses its pings may have fallen silent.
     fn silent_since(self, host: TargetIndex) -> Option<Moment> {
-        let (fleet, verdict) = (&self.overview.fleet, self.overview.verdict(host));
+        let fleet = &self.overview.fleet;
+        let verdict = self.overview.verdict(host);
         let class = fleet.class_of(fleet.target(host)?);
         let missed = match verdict.state() {
             State::Critical => class.policy.critical_after.into(),
@@ -237,7 +238,8 @@ impl<'a> RuleVerdicts<'a> {
     fn death_by_probe(self, host: TargetIndex, verdict: Verdict) -> Option<Moment> {
         let fleet = &self.overview.fleet;
         let class = fleet.class_of(fleet.target(host)?);
-        let (policy, is_independent) = (class.policy, class.probe != Probe::Heartprobe);
+        let policy = class.policy;
+        let is_independent = class.probe != Probe::Heartprobe;
         (class.pinged && is_independent && verdict.bare_cause() == Cause::RestartAnnounced).then(
             || {
                 let until_critical = class.time_to_miss(policy.critical_after.into());

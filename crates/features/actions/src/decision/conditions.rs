@@ -108,7 +108,8 @@ impl ActionRule {
 
     /// Returns whether `groups` and `labels` select an incident.
     fn selects(&self, incident: &Incident) -> bool {
-        let (scope, headline) = (&self.scope, &incident.headline);
+        let scope = &self.scope;
+        let headline = &incident.headline;
         if self.follows_hosts() {
             // No host has failed.
             if headline.is_scaled_to_zero() {
@@ -118,7 +119,8 @@ impl ActionRule {
             // A fault of the monitor concerns the hosts of every team.
             return true;
         }
-        let (mut groups, mut labels) = (scope.groups.iter(), scope.labels.iter());
+        let mut groups = scope.groups.iter();
+        let mut labels = scope.labels.iter();
         (scope.groups.is_empty() || groups.any(|group| incident.groups.contains(&**group)))
             && labels.all(|(name, value)| incident.values.contains(name, value))
     }
@@ -138,7 +140,9 @@ impl ActionRule {
         next: &Incident,
         fleet: &Fleet,
     ) -> bool {
-        let (old, new, scope) = (&earlier.headline, &next.headline, &self.scope);
+        let old = &earlier.headline;
+        let new = &next.headline;
+        let scope = &self.scope;
         if new.severity > old.severity || has_new_symptom(old, new) {
             return false;
         }

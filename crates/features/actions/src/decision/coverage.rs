@@ -76,7 +76,8 @@ pub struct RuleCoverage {
 impl RuleCoverage {
     /// Returns what a rule covers of a fleet.
     pub fn of(rule: &ActionRule, fleet: &Fleet) -> Self {
-        let (mut coverage, scope) = (Self::default(), &rule.scope);
+        let mut coverage = Self::default();
+        let scope = &rule.scope;
         for list in fleet.unread.iter() {
             coverage.groups.entry(list.group.clone()).or_default().is_incomplete = true;
         }

@@ -202,7 +202,8 @@ impl Pool<'_> {
         let others = self.size - self.hosts.len() + usize::from(self.is_incomplete);
         let mut up = others + self.count(|host| host.health == Health::Up);
         let mut maybe_up = others + self.count(|host| host.health.may_serve());
-        let (is_limited, may_serve) = (limits.at_most < 100, maybe_up > 0);
+        let is_limited = limits.at_most < 100;
+        let may_serve = maybe_up > 0;
         let spares_flapping =
             2 * self.flapping < self.size && self.count(PoolHost::has_failed) == 0;
 
@@ -230,7 +231,8 @@ impl Pool<'_> {
         let mut placements: Vec<_> = self.hosts.iter().map(in_service).collect();
         for (rank, number) in self.ranked(exempts) {
             let host = self.hosts[number].1;
-            let (is_up, may_be_up) = (host.health == Health::Up, host.health.may_serve());
+            let is_up = host.health == Health::Up;
+            let may_be_up = host.health.may_serve();
             let is_last = is_up && up == 1 || may_be_up && maybe_up == 1;
             let is_needed = is_last || rank == Rank::Flapping && !spares_flapping;
             let has_matched = matches!(host.claim, Some(Claim::Matched(_)));

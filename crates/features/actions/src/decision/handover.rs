@@ -52,8 +52,10 @@ impl Handovers {
             return;
         }
         for first in orders.started().filter_map(|start| before.find(incidents, &start.target)) {
-            let (origin, mut successors) = (&first.headline.id, Successors::default());
-            let (mut pending, mut seen) = (vec![(first, true)], HashSet::from([(origin, true)]));
+            let origin = &first.headline.id;
+            let mut successors = Successors::default();
+            let mut pending = vec![(first, true)];
+            let mut seen = HashSet::from([(origin, true)]);
             while let Some((earlier, is_same)) = pending.pop() {
                 if earlier.headline.ended.is_some() {
                     self.ended.insert(earlier.headline.id.clone(), earlier.clone());

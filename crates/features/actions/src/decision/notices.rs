@@ -126,7 +126,8 @@ impl Notices {
     /// Notes that the incidents may be out of date at `now`, so that their figures have to be steady again before an update.
     pub fn interrupt(&mut self, now: Moment) {
         for watch in self.open.values_mut() {
-            (watch.changed, watch.differs) = (now, None);
+            watch.changed = now;
+            watch.differs = None;
         }
         self.unknown.clear();
     }
@@ -150,9 +151,11 @@ impl Notices {
             |since: Moment, time: Duration| u128::from(now.since(since)) >= time.as_nanos();
         let takes_updates = rule.action.format().is_none_or(MessageFormat::takes_updates);
         let mut watches = std::mem::take(&mut self.open);
-        let (mut due, mut racing) = (Vec::new(), HashSet::new());
+        let mut due = Vec::new();
+        let mut racing = HashSet::new();
         for incident in incidents.open.iter().filter(|incident| rule.covers(severities, incident)) {
-            let (id, affected) = (&incident.headline.id, incident.affected);
+            let id = &incident.headline.id;
+            let affected = incident.affected;
             let mut watch = watches.remove(id).unwrap_or(Watch {
                 first_seen: now,
                 affected,
@@ -213,7 +216,8 @@ impl Notices {
         racing: &HashSet<String>,
         now: Moment,
     ) -> Vec<ActionEvent> {
-        let (unknown, mut due) = (std::mem::take(&mut self.unknown), Vec::new());
+        let unknown = std::mem::take(&mut self.unknown);
+        let mut due = Vec::new();
         for told in orders.started().filter_map(|event| event.incident.as_deref()) {
             let id = &told.report.id;
             match self.handovers.find(incidents, id) {
@@ -344,9 +348,12 @@ mod tests {
             trial.rule.wait = Duration::from_secs(wait);
             trial.show(20);
             trial.run(20);
-            let (mut ended, mut next) = (incident("a"), incident("b"));
-            (ended.affected, ended.headline.ended) = (0, Some(1));
-            (next.affected, next.headline.is_of_follower) = (1, true);
+            let mut ended = incident("a");
+            let mut next = incident("b");
+            ended.affected = 0;
+            ended.headline.ended = Some(1);
+            next.affected = 1;
+            next.headline.is_of_follower = true;
             ended.successors.push(heartprobe_incidents::Reference {
                 ambiguous: false,
                 id: "twin-of-b".into(),
@@ -395,7 +402,8 @@ mod tests {
             (Lack::ScaledToZero, Some("web"), 0),
             (Lack::ScaledToZero, None, 1),
         ] {
-            let (mut trial, mut page) = (Trial::new(), incident("a"));
+            let mut trial = Trial::new();
+            let mut page = incident("a");
             trial.rule.scope.groups.extend(group.map(Box::from));
             page.headline = Headline {
                 scope: IncidentScope::Labels([("group".into(), "web".into())].into()),

@@ -122,7 +122,8 @@ impl Observation {
                 if host.sparse.min(pings.missed) > class.policy.dead_after {
                     host.hidden = Moment(0);
                 }
-                (host.pings, host.changed) = (pings, now);
+                host.pings = pings;
+                host.changed = now;
             } else if now.since(host.changed + MARGIN) > judging_time(class, State::Dead) {
                 host.hidden = now;
             }
@@ -146,7 +147,8 @@ impl Observation {
     /// Returns when an ancestor of a host last returned, or when the cluster lost the last monitor
     /// that reached the host or its service.
     pub fn last_disturbance(&self, host: TargetIndex, service: Option<&Service>) -> Option<Moment> {
-        let (fleet, target) = (&self.fleet, self.fleet.target(host)?);
+        let fleet = &self.fleet;
+        let target = self.fleet.target(host)?;
         let key = || {
             service.map_or_else(|| Some(fleet.key_of(target)), |service| fleet.service_key(service))
         };
@@ -230,7 +232,8 @@ mod tests {
     fn rules_wait_only_for_the_dead_host_that_a_link_hides() {
         use Outcome::{Missed, Unsent};
 
-        let (mut observation, mut now) = (Observation::default(), Moment(0));
+        let mut observation = Observation::default();
+        let mut now = Moment(0);
         observation.follow(&heartprobe_web::testing::groups().live.whole_fleet(), now);
         let mut dead = [0, 1].map(|index| (TargetIndex(index), PingState::default()));
         let mut run = |count, outcomes: [Outcome; 2]| {

@@ -118,7 +118,8 @@ mod tests {
             ("up critical up", 1),
             ("dead pending up unknown overloaded up", 2),
         ] {
-            let (mut parent, mut now) = (Parent::default(), Moment(0));
+            let mut parent = Parent::default();
+            let mut now = Moment(0);
             let found = states.split(' ').filter(|name| {
                 let state = State::from_name(name).unwrap();
                 now = now + 2 * GRACE;
@@ -130,7 +131,8 @@ mod tests {
 
     #[test]
     fn second_reboot_prolongs_the_wait_once() {
-        let (mut parent, mut now) = (Parent::default(), Moment(0));
+        let mut parent = Parent::default();
+        let mut now = Moment(0);
         let counted = [State::Dead, State::Up, State::Critical, State::Dead].map(|state| {
             now = now + GRACE / 2;
             parent.follow(Verdict::new(state, &Cause::Answers, now), || false)

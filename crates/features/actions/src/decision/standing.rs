@@ -75,7 +75,8 @@ pub struct Standing {
 impl Standing {
     pub fn of_new_host() -> Self {
         let mut standing = Self::default();
-        (standing.host.health, standing.is_new) = (Health::Unheard, true);
+        standing.host.health = Health::Unheard;
+        standing.is_new = true;
         standing
     }
 

@@ -49,7 +49,8 @@ impl Director {
         for turn in turns {
             let runner = &mut self.runners[turn];
             runner.is_cut_off = mandate == Mandate::CutOff;
-            let (trigger, notifies) = (&runner.rule.trigger, runner.rule.notifies());
+            let trigger = &runner.rule.trigger;
+            let notifies = runner.rule.notifies();
             let is_catching_up =
                 *trigger != Trigger::Verdicts && now < self.caught_up && !runner.is_cut_off;
             let may_send = self.fitness.allows(&runner.rule) && !is_catching_up;
@@ -96,7 +97,9 @@ impl Director {
     /// Has a task carry out one message or command of the runner at `index`.
     fn spawn(&mut self, index: usize, events: Vec<ActionEvent>, is_gone: bool) {
         let runner = &self.runners[index];
-        let (notices, number, rule) = (self.notices.clone(), runner.number, runner.rule.clone());
+        let notices = self.notices.clone();
+        let number = runner.number;
+        let rule = runner.rule.clone();
         let subjects: Vec<_> = events.iter().map(ActionEvent::subject).collect();
         let context = match &rule.action {
             Action::Haproxy(haproxy) => DeliveryContext {
@@ -138,7 +141,8 @@ impl Director {
     /// Publishes whether the rules that page are held, or cannot deliver.
     pub(super) fn report_paging(&mut self) {
         let is_led_elsewhere = self.options.leadership.borrow().is_elsewhere();
-        let (mut has_pager, mut fault) = (false, None);
+        let mut has_pager = false;
+        let mut fault = None;
         for runner in
             self.runners.iter_mut().filter(|runner| !runner.is_retired && runner.rule.pages())
         {
@@ -156,7 +160,8 @@ impl Director {
 
     /// Notes how a message or command ended.
     pub(super) fn finish(&mut self, finished: &FinishedDelivery) {
-        let (subjects, result) = (&finished.subjects, &finished.result);
+        let subjects = &finished.subjects;
+        let result = &finished.result;
         let mut runners = self.runners.iter_mut();
         let Some(runner) = runners.find(|runner| runner.number == finished.runner) else {
             return;

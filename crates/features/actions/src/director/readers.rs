@@ -9,7 +9,8 @@ use crate::{
 impl Director {
     /// Publishes the hosts that each rule acts on, and the limits and failures that hinder it.
     pub(super) fn publish_effects(&self) {
-        let (live, runners) = (&self.options.live, self.runners.iter());
+        let live = &self.options.live;
+        let runners = self.runners.iter();
         let effects = runners.clone().map(|runner| &runner.verdicts.effects);
         let effects: Vec<_> = effects.flatten().cloned().collect();
         ActionBoard::of(live).effects.store(effects.into());

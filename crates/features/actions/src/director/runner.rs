@@ -249,7 +249,8 @@ impl RuleRunner {
             return Some(format!("action {name} is failing: {error}"));
         }
         let is_retried = self.leads && self.orders.waiting().next().is_some();
-        let (host, error) = (&self.last_host, self.undelivered.as_ref()?);
+        let host = &self.last_host;
+        let error = self.undelivered.as_ref()?;
         let line = self.last_line.as_ref().map(|line| format!(" ({line})"));
         let line = line.unwrap_or_default();
         (is_retried && self.rule.trigger == Trigger::Verdicts)
@@ -265,7 +266,8 @@ impl RuleRunner {
         now: Moment,
     ) -> usize {
         self.take_over(now);
-        let (rule, verdicts) = (&*self.rule, &mut self.verdicts);
+        let rule = &*self.rule;
+        let verdicts = &mut self.verdicts;
         let wait = self.leads.then(|| self.journal.wait(rule));
         let seen = RuleVerdicts { rule, overview, now };
         let Some(decision) = verdicts.decide(seen, &self.orders, wait, observation) else {
@@ -311,8 +313,10 @@ impl RuleRunner {
             self.notices.interrupt(now);
             return 0;
         }
-        let (board, incidents) = (&live.incidents, live.incidents.current());
-        let (handovers, fleet) = (&mut self.notices.handovers, live.whole_fleet());
+        let board = &live.incidents;
+        let incidents = live.incidents.current();
+        let handovers = &mut self.notices.handovers;
+        let fleet = live.whole_fleet();
         handovers.follow(&self.rule, severities, &incidents, &self.orders, &fleet, now);
         self.journal.show_continued(&self.rule, handovers.continued());
         let mut due = self.notices.due(&self.rule, severities, &incidents, &self.orders, now);
@@ -403,7 +407,8 @@ impl RuleRunner {
         };
         self.take_over_notices(now);
         let wait = self.journal.wait(&self.rule);
-        let (rule, verdicts) = (&*self.rule, &self.verdicts);
+        let rule = &*self.rule;
+        let verdicts = &self.verdicts;
         let still_holds = |event: &ActionEvent| {
             !is_ending(&event.subject())
                 && (event.incident.is_some()

@@ -123,7 +123,8 @@ impl<'a> RuleRecorder<'a> {
     }
 
     fn record(&self, subject: &Subject, step: ActionStep) -> ActionRecord {
-        let (rule, nanos) = (&self.rule.name, clock::realtime());
+        let rule = &self.rule.name;
+        let nanos = clock::realtime();
         ActionRecord {
             id: identity(&format!("{rule} {subject} {step:?} {nanos}")),
             time: nanos / 1_000_000,

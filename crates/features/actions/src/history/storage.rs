@@ -93,9 +93,11 @@ impl HistoryStorage {
     /// Returns a function that saves the current records. It needs no lock of the log, so it may
     /// run at a low priority.
     fn writer(&self, is_last: bool) -> impl FnOnce() -> io::Result<()> + use<> {
-        let (storage, records) = (self.clone(), self.board.log.numbered());
+        let storage = self.clone();
+        let records = self.board.log.numbered();
         move || {
-            let (folder, mut written) = (&storage.folder, storage.written());
+            let folder = &storage.folder;
+            let mut written = storage.written();
             written.steps.save(folder, &records)?;
             if is_last && records.last().is_some_and(|last| last.0 > written.copied) {
                 compat::write_copy(folder, &records)?;
@@ -106,7 +108,8 @@ impl HistoryStorage {
 
     /// Saves each new record, until it is dropped.
     pub async fn keep(self) {
-        let (mut arrivals, failures) = (self.board.log.follow(), FailureLog::new(&MESSAGES));
+        let mut arrivals = self.board.log.follow();
+        let failures = FailureLog::new(&MESSAGES);
         let mut saved = self.written().steps.newest();
         loop {
             let is_new = |&last: &u64| last != saved;

@@ -31,7 +31,8 @@ fn steps(board: &ActionBoard) -> Vec<ActionStep> {
 
 /// Plays the attempts of one start and one end, each with whether it succeeds.
 fn play(rule: &ActionRule, attempts: &[(ActionPhase, bool)]) -> Vec<ActionStep> {
-    let (board, subject) = (ActionBoard::default(), Subject::Target(host()));
+    let board = ActionBoard::default();
+    let subject = Subject::Target(host());
     let recorder = RuleRecorder::new(&board.log, rule);
     for order in attempts.chunk_by(|one, next| one.0 == next.0) {
         let phase = order[0].0;
@@ -85,8 +86,10 @@ fn dry_run_leaves_no_record() {
 
 #[test]
 fn file_that_cannot_be_written_fails_for_the_hosts_that_should_change() {
-    let (board, rule) = (ActionBoard::default(), balancer());
-    let (recorder, before) = (RuleRecorder::new(&board.log, &rule), RuleTargets::default());
+    let board = ActionBoard::default();
+    let rule = balancer();
+    let recorder = RuleRecorder::new(&board.log, &rule);
+    let before = RuleTargets::default();
     let wanted = RuleTargets { active: [Subject::Target(host())].into(), ..RuleTargets::default() };
     recorder.drained(&before.active, &wanted.active);
     for error in [Some("full"), Some("full"), None] {
@@ -108,7 +111,8 @@ fn restart(number: u64, time: u64) -> ActionRecord {
 #[test]
 fn monitors_exchange_each_record_once_and_correct_its_time() {
     let [one, other] = [(); 2].map(|()| SharedActions(Arc::default()));
-    let (mut forth, mut back) = (one.announcer(1), other.announcer(0));
+    let mut forth = one.announcer(1);
+    let mut back = other.announcer(0);
     let maintenance = Maintenance::default();
     let pass = |messages: Vec<Vec<u8>>, to: &SharedActions, ahead| {
         for bytes in &messages {

@@ -86,10 +86,12 @@ enum Mistake {
 impl Server {
     /// Reads a line and sends the answer.
     async fn converse(&self, stream: TcpStream, client: IpAddr) -> io::Result<()> {
-        let (mut stream, mut line) = (BufReader::new(stream), Vec::new());
+        let mut stream = BufReader::new(stream);
+        let mut line = Vec::new();
         let mut query = (&mut stream).take(MAX_NAME);
         let read = timeout(QUERY_TIMEOUT, query.read_until(b'\n', &mut line)).await;
-        let (name, rule) = (String::from_utf8_lossy(&line), &self.context.rule.name);
+        let name = String::from_utf8_lossy(&line);
+        let rule = &self.context.rule.name;
         let answer = self.answer(name.trim());
         if !name.ends_with('\n') && (answer.is_none() || !matches!(read, Ok(Ok(_)))) {
             if self.may_log(Mistake::NoLineEnd) {
@@ -117,7 +119,8 @@ impl Server {
     /// Returns the answer for a server that is named `TARGET` or `GROUP/TARGET`; `None` if the rule
     /// has no such target. After an empty answer, HAProxy leaves the server as it is.
     fn answer(&self, name: &str) -> Option<String> {
-        let (rule, targets) = (&*self.context.rule, self.context.targets.load_full());
+        let rule = &*self.context.rule;
+        let targets = self.context.targets.load_full();
         let overview = &self.context.live.overview();
         let Some(host) = find(name, rule, &overview.fleet) else {
             let may_come = overview.fleet.groups.is_empty()

@@ -123,7 +123,8 @@ impl DnsZone {
                 sleep(CHECK_INTERVAL).await;
                 continue;
             };
-            let (dns, addresses) = (self.clone(), addresses.clone());
+            let dns = self.clone();
+            let addresses = addresses.clone();
             clients.serve(from.ip(), dns.answer_stream(stream, addresses));
         }
     }
@@ -257,7 +258,8 @@ async fn follow(
             Arc::ptr_eq(fleet, &now.0) && Arc::ptr_eq(rule_targets, &now.1)
         };
         if !seen.as_ref().is_some_and(is_same) {
-            let (owned_rule, (fleet, rule_targets)) = (rule.clone(), now.clone());
+            let owned_rule = rule.clone();
+            let (fleet, rule_targets) = now.clone();
             if let Ok(found) =
                 threads::run(move || in_service(&owned_rule, &fleet, &rule_targets)).await
             {

@@ -241,10 +241,14 @@ impl RenderedFile {
                 last_unread.map_or_else(|| live.observed.probers.age(), |since| since.elapsed());
             let is_new = live.last_run.new_targets.get().is_none() && learning < LEARNING_TIME;
             let may_wait = is_new && seen.is_none() && !is_last;
-            let (file, owned_rule, verdicts) = (this.clone(), rule.clone(), live.clone());
-            let (fleet, rule_targets) = (now.fleet.clone(), now.rule_targets.clone());
+            let file = this.clone();
+            let owned_rule = rule.clone();
+            let verdicts = live.clone();
+            let fleet = now.fleet.clone();
+            let rule_targets = now.rule_targets.clone();
             let updated = threads::run(move || {
-                let (live, targets) = (&*verdicts, &*rule_targets);
+                let live = &*verdicts;
+                let targets = &*rule_targets;
                 if may_wait && file.must_keep_old_file(&owned_rule, live, &fleet, targets) {
                     return Ok(None);
                 }

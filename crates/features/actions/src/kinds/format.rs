@@ -168,7 +168,8 @@ impl MessageFormat {
 
     /// Returns an incident as text. Label values come from inventories, so they must not become markup or mentions.
     fn lines(&self, entry: &Entry<'_>) -> String {
-        let (text, url) = (entry.text(), &entry.notice.report.url);
+        let text = entry.text();
+        let url = &entry.notice.report.url;
         let escaped = match self {
             Self::Slack => text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"),
             Self::Discord => {
@@ -290,7 +291,9 @@ fn teams(entries: &[Entry<'_>]) -> Value {
 }
 
 fn pagerduty(key: &RoutingKey, entry: &Entry<'_>) -> Value {
-    let (action, incident, summary) = (entry.action, &entry.notice.report, entry.summary());
+    let action = entry.action;
+    let incident = &entry.notice.report;
+    let summary = entry.summary();
     let mut details = incident.labels.clone();
     if let Some(output) = &entry.notice.output {
         details.insert("output".to_owned(), output.clone());

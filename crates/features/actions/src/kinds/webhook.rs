@@ -78,7 +78,8 @@ impl WebhookSecret {
             text.trim().strip_prefix(PREFIX).and_then(|secret| STANDARD.decode(secret).ok());
         let secret = secret.filter(|secret| SIZES.contains(&secret.len()));
         secret.map(Self).ok_or_else(|| {
-            let (least, most) = (SIZES.start(), SIZES.end());
+            let least = SIZES.start();
+            let most = SIZES.end();
             format!("invalid secret: expected {PREFIX} and {least} to {most} bytes in base64")
         })
     }
@@ -208,7 +209,9 @@ impl Webhook {
             return self.send_to(url, events).await;
         }
         let spawn = |url: &Uri| {
-            let (webhook, url, events) = (self.clone(), url.clone(), events.to_vec());
+            let webhook = self.clone();
+            let url = url.clone();
+            let events = events.to_vec();
             tokio::spawn(async move { webhook.send_to(&url, &events).await })
         };
         let tasks: Vec<_> = self.urls.iter().map(spawn).collect();

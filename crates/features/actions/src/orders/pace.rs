@@ -176,7 +176,8 @@ mod tests {
             (MessageFormat::Ntfy, 60 + 90, 900),
             (MessageFormat::PagerDuty(RoutingKey("k".into())), 120, 60),
         ] {
-            let (mut pace, mut sent) = (Pace::default(), Vec::new());
+            let mut pace = Pace::default();
+            let mut sent = Vec::new();
             for now in (0..20_000).map(|tenths| Moment(tenths * 100_000_000)) {
                 for _ in 0..pace.tokens(format.quota(), now).min(1_000) {
                     pace.start(format.quota(), now);

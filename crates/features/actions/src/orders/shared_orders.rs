@@ -405,7 +405,8 @@ mod tests {
     #[test]
     fn later_change_counts_on_all_monitors() {
         let [one, other] = [SharedOrders::default(), SharedOrders::default()];
-        let (mut told, mut seen) = (0, 0);
+        let mut told = 0;
+        let mut seen = 0;
         one.merge(orders("a", ActionPhase::Start, u64::MAX - 9));
         one.record(orders("b", ActionPhase::Start, 0), Moment(0));
         let is_own: Vec<bool> = one.changes(&mut seen).iter().map(|change| change.is_own).collect();

@@ -80,7 +80,9 @@ impl ActionStorage {
         });
         let shared = Arc::new(StorageState::default());
 
-        let (owned_folder, state, decisions) = (folder, shared.clone(), maintenance.clone());
+        let owned_folder = folder;
+        let state = shared.clone();
+        let decisions = maintenance.clone();
         let writer = Worker::start("action-storage", CLOSE_TIMEOUT, move |woken| {
             state.follow(&owned_folder, &decisions, &woken);
         })?;
@@ -135,7 +137,8 @@ impl ActionStorage {
     }
 
     fn stored(&self, rule: &str) -> StoredOrders {
-        let (main, later) = (self.read(rule), self.read(&later(rule)));
+        let main = self.read(rule);
+        let later = self.read(&later(rule));
         StoredOrders::parse(main.as_deref(), later.as_deref())
     }
 

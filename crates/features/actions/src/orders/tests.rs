@@ -154,7 +154,8 @@ fn waiting_orders_are_bounded_and_expire() {
     let dropped: usize = (0..10).map(|time| orders.add(order("a", Start, time), Moment(0))).sum();
     assert_eq!(dropped, 6);
     let subject = order("a", Start, 0).subject();
-    let (mut now, mut attempts) = (Moment(0), 0);
+    let mut now = Moment(0);
+    let mut attempts = 0;
     loop {
         let started = orders.start(1, |_| true, now);
         if started.is_empty() {
@@ -273,7 +274,8 @@ fn end_that_a_new_leader_has_delivered_is_repeated_only_to_a_webhook() {
         crate::incident_event("tell", action, (&incident).into(), false)
     };
     for receiver in [None, Some(ReceiverId(7))] {
-        let (mut orders, now) = (Orders::new(8, true), Moment(0));
+        let mut orders = Orders::new(8, true);
+        let now = Moment(0);
         if let Some(receiver) = receiver {
             orders.configure(receiver, false, now);
         }

@@ -107,7 +107,8 @@ pub(crate) mod tests {
 
     #[test]
     fn older_monitors_get_only_orders_that_they_can_parse() {
-        let (own, other) = (SharedOrders::default(), SharedOrders::default());
+        let own = SharedOrders::default();
+        let other = SharedOrders::default();
         for kind in [Down, Certificate, Unwatched, IncidentKind::Unknown] {
             own.merge(orders(kind));
         }

@@ -88,9 +88,11 @@ impl Layout {
         let group =
             |name: &str| Group { name: name.into(), labels: [].into(), gone: false, min_up: None };
         let mut fleet = Fleet { groups: names().map(group).collect(), ..Fleet::default() };
-        let (mut sets, mut classes) = (LabelSets::default(), std::collections::HashMap::new());
+        let mut sets = LabelSets::default();
+        let mut classes = std::collections::HashMap::new();
         for host in 0..self.scaled().end {
-            let (group, parent) = (self.group_of(host), self.parent_of(host));
+            let group = self.group_of(host);
+            let parent = self.parent_of(host);
             let class = *classes.entry((group, parent)).or_insert_with(|| {
                 let id = |parent: u32| TargetId {
                     group: self.group_of(parent).into(),

@@ -155,7 +155,8 @@ fn cause_of(week: &Week, page: &Reading<'_>) -> Option<usize> {
     };
     let evidence = |(at, cause): (usize, &Cause)| {
         let strikes = cause.strikes.iter().filter(|(time, _)| *time < page.time);
-        let (mut fresh, mut all) = (0, count(&cause.kept_down));
+        let mut fresh = 0;
+        let mut all = count(&cause.kept_down);
         for (time, hosts) in
             strikes.filter(|(time, _)| cause.sort != Sort::Reboot || page.time < time + 900)
         {

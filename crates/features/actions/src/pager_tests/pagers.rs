@@ -53,7 +53,8 @@ impl Pagers {
     pub fn hear(&mut self, second: u64, changes: &Changes) {
         let board = IncidentBoard::default();
         board.publish(changes.opened.clone(), Vec::new());
-        let (orders, severities) = (Orders::new(8, true), [Severity::Critical]);
+        let orders = Orders::new(8, true);
+        let severities = [Severity::Critical];
         for event in
             Notices::default().due(&self.rule, &severities, &board.current(), &orders, Moment(0))
         {

@@ -145,13 +145,11 @@ impl Week {
     }
 
     fn fault(&mut self, time: u64) {
-        let (rack, site) = (
-            self.random.random_range(0..self.layout.racks),
-            self.random.random_range(0..self.layout.sites),
-        );
+        let rack = self.random.random_range(0..self.layout.racks);
+        let site = self.random.random_range(0..self.layout.sites);
         let role = ROLES[self.random.random_range(0..ROLES.len())];
-        let (pause, length) =
-            (self.random.random_range(20..90), self.random.random_range(900..6 * 3_600));
+        let pause = self.random.random_range(20..90);
+        let length = self.random.random_range(900..6 * 3_600);
         let whole = |rack: u32| (rack * RACK..(rack + 1) * RACK).collect::<Vec<_>>();
         let in_steps = |hosts: &[u32], ends: &[usize]| {
             let ends: Vec<_> = ends.iter().map(|&end| end.min(hosts.len())).collect();
@@ -216,10 +214,10 @@ impl Week {
         if self.random.random_bool(0.5) {
             hosts.sort_unstable();
         }
-        let (at_once, length) =
-            ([1, 5, 5, 10][self.random.random_range(0..4)], self.random.random_range(45..240));
-        let (stuck, period) =
-            (self.random.random_range(0..hosts.len()), length + self.random.random_range(10..60));
+        let at_once = [1, 5, 5, 10][self.random.random_range(0..4)];
+        let length = self.random.random_range(45..240);
+        let stuck = self.random.random_range(0..hosts.len());
+        let period = length + self.random.random_range(10..60);
         let cause = self.causes.len();
         self.cause(
             Sort::Reboot,
@@ -228,7 +226,8 @@ impl Week {
             false,
         );
         for (number, host) in hosts.into_iter().enumerate() {
-            let (time, hosts) = (time + (number / at_once) as u64 * period, vec![host]);
+            let time = time + (number / at_once) as u64 * period;
+            let hosts = vec![host];
             if number == stuck {
                 self.cause(Sort::Stuck, vec![(time, hosts)], time + DAY / 2, false);
             } else {

@@ -6,7 +6,8 @@ use super::{pool::*, *};
 
 fn with(at_most: u8, states: &[ReportedState]) -> Pool {
     let mut rule = balancer();
-    (rule.limits.at_most, rule.states) = (at_most, states.to_vec());
+    rule.limits.at_most = at_most;
+    rule.states = states.to_vec();
     Pool::new(rule)
 }
 

@@ -35,7 +35,8 @@ enum Step {
 /// Returns the hosts that a rule acts on after each step. Only host 0 gets windows.
 fn play(rule: &ActionRule, size: u32, steps: &[Step]) -> Vec<(Vec<String>, [bool; 3])> {
     let mut pool = Pool::sized(size, rule.clone());
-    let (mut is_dead, mut in_window) = ([false; 3], false);
+    let mut is_dead = [false; 3];
+    let mut in_window = false;
     let step = |step: &Step| {
         match *step {
             Step::Toggle(host) => {
@@ -68,7 +69,8 @@ fn window_neither_takes_nor_ends_the_action_of_another_host() {
         {
             let choose = |position| choices[number / choices.len().pow(position) % choices.len()];
             let steps = [0, 1, 2, 3, 4].map(choose);
-            let (mut before, mut in_window) = (Vec::new(), false);
+            let mut before = Vec::new();
+            let mut in_window = false;
             for (step, (active, is_dead)) in steps.iter().zip(play(rule, size, &steps)) {
                 in_window ^= *step == Step::ToggleWindow;
                 let dead = (0..3).filter(|&host| is_dead[host]);
@@ -171,7 +173,8 @@ fn new_leader_keeps_the_rank_of_a_zombie_without_a_verdict() {
     leader.set(1, [Zombie, Dead]);
     assert_eq!(leader.active(1), ["1"]);
 
-    let (mut follower, shared) = (Pool::sized(4, rule.clone()), Arc::<SharedOrders>::default());
+    let mut follower = Pool::sized(4, rule.clone());
+    let shared = Arc::<SharedOrders>::default();
     follower.actor.runner = RuleRunner::new(0, rule.into(), shared.clone());
     follower.set(1, [Unknown, Unknown]);
     follower.set(2, [Dead, Dead]);

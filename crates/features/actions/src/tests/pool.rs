@@ -61,7 +61,8 @@ pub fn fleet(name: &str, size: u32, probe: Probe) -> Fleet {
         ..Class::default()
     };
     let target = |number: u32| {
-        let (host, is_switch) = (number % ROOM, number >= ROOM);
+        let host = number % ROOM;
+        let is_switch = number >= ROOM;
         let name = if is_switch { switch(host) } else { host.to_string() };
         (host < size).then(|| Target {
             name: Name::Given(name.into()),
@@ -71,7 +72,8 @@ pub fn fleet(name: &str, size: u32, probe: Probe) -> Fleet {
         })
     };
     let service = |number: u32| {
-        let (host, name) = (number % ROOM, ["app", "logs"][(number / ROOM) as usize]);
+        let host = number % ROOM;
+        let name = ["app", "logs"][(number / ROOM) as usize];
         let policy = SessionPolicy { timeout: 0, interval: 0, critical_after: 2 };
         let identity = [host.into(), number.into()];
         (host < size).then(|| Service::new(TargetIndex(host), name.into(), identity, policy))
@@ -116,7 +118,8 @@ impl Pool {
 
     /// Continues with the saved orders alone, as after a kill that has lost all verdicts.
     pub fn restart(&mut self) {
-        let (orders, shared) = (self.actor.runner.save(), Arc::<SharedOrders>::default());
+        let orders = self.actor.runner.save();
+        let shared = Arc::<SharedOrders>::default();
         orders.into_iter().flatten().for_each(|orders| shared.merge(orders));
         self.actor.runner = RuleRunner::new(1, self.actor.runner.rule.clone(), shared);
         self.actor.runner.leads = true;
@@ -130,7 +133,8 @@ impl Pool {
         let verdicts = last.verdicts.successor(&last.rule, &rule);
         last.retire(&self.actor.live.overview(), self.now);
         self.actor.runner = RuleRunner::new(1, rule.into(), Arc::default());
-        (self.actor.runner.verdicts, self.actor.runner.leads) = (verdicts, true);
+        self.actor.runner.verdicts = verdicts;
+        self.actor.runner.leads = true;
     }
 
     pub fn set_side_service(&self, host: u32, state: State) {
@@ -174,7 +178,8 @@ impl Pool {
 
     /// Sets this monitor's own opinion of a service, after a beat that announces so many ms.
     pub fn hear(&self, host: u32, opinion: State, announced: u32) {
-        let (observed, index) = (&self.actor.live.observed, ServiceIndex(host));
+        let observed = &self.actor.live.observed;
+        let index = ServiceIndex(host);
         let row = observed.sessions.row(observed.table.rows(), index);
         row.resume_session(&Message::beat(0, 0, 1, 1, 0), self.now.0);
         let mut details = SessionDetails::default();
@@ -184,7 +189,8 @@ impl Pool {
     }
 
     pub fn set_window(&self, host: u32, is_open: bool) {
-        let (since, windows) = (SystemTime::now(), &self.actor.live.maintenance);
+        let since = SystemTime::now();
+        let windows = &self.actor.live.maintenance;
         if !is_open {
             let open = windows.current();
             let mut open = open.iter().filter(|window| !window.ended);

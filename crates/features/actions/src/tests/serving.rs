@@ -90,7 +90,8 @@ fn places_go_to_zombies_then_to_dead_hosts_then_to_working_ones() {
 fn last_working_host_serves_again_before_its_window_ends() {
     let mut rule = balancer_with_windows();
     rule.limits.at_most = 99;
-    let (mut pool, dead) = (Pool::new(rule), ["0", "1", "2", "3", "4"]);
+    let mut pool = Pool::new(rule);
+    let dead = ["0", "1", "2", "3", "4"];
     (0..5).for_each(|host| pool.set(host, [Dead, Dead]));
     pool.set_window(5, true);
     assert_eq!(pool.active(1), dead);

@@ -130,7 +130,8 @@ pub(super) async fn make(
     period: Period,
 ) -> Result<FleetReport, ArchiveError> {
     let [since, until] = [period.time.start, period.time.end].map(|time| time.to_string());
-    let (group, limit) = (query.group.unwrap_or_default(), (MAX_ROWS + 1).to_string());
+    let group = query.group.unwrap_or_default();
+    let limit = (MAX_ROWS + 1).to_string();
     let by = query.by.as_deref().unwrap_or("cluster");
     let label = if matches!(by, "cluster" | "group") { "" } else { by };
     let mut tables: [Vec<Sum>; 3] = Default::default();

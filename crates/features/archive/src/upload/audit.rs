@@ -30,7 +30,8 @@ impl Audit {
         let pause = MIN_PAUSE.max(self.work * PAUSE_FACTOR);
         let is_due = self.next_day.is_none() && self.began.is_none_or(|began| now >= began + pause);
         let since = if is_due {
-            (self.began, self.work) = (Some(now), Duration::ZERO);
+            self.began = Some(now);
+            self.work = Duration::ZERO;
             first
         } else {
             changed?.max(first)
@@ -58,7 +59,8 @@ mod tests {
 
     #[test]
     fn whole_history_is_compared_periodically_and_a_changed_part_at_once() {
-        let (mut audit, start) = (Audit::default(), Instant::now());
+        let mut audit = Audit::default();
+        let start = Instant::now();
         let mut days = |minute, changed, seconds_per_day| {
             audit.begin(DAY + 5, changed, start + Duration::from_mins(minute));
             let mut days = Vec::new();

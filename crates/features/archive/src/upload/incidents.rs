@@ -76,8 +76,11 @@ impl IncidentUpload {
         writer: &Writer<'_>,
         history: &LocalHistory,
     ) -> Result<(), ArchiveError> {
-        let (database, cluster, board) = (writer.database, writer.cluster, &history.live.incidents);
-        let (since, now) = (self.written_until, clock::unix_millis());
+        let database = writer.database;
+        let cluster = writer.cluster;
+        let board = &history.live.incidents;
+        let since = self.written_until;
+        let now = clock::unix_millis();
         let mut older = Vec::new();
         if let Some(folder) = board.folder.get().filter(|_| self.needs_disk(board)).cloned() {
             let is_new = move |incident: &Incident| incident.headline.ended >= Some(since);

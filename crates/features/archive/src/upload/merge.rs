@@ -61,7 +61,8 @@ pub(super) fn merge(
 ) -> Vec<Outage> {
     let mut kept = Vec::new();
     for old in stored {
-        let (known_end, reach) = (coverage.known_end(old), coverage.reach(old));
+        let known_end = coverage.known_end(old);
+        let reach = coverage.reach(old);
         let overlaps =
             |new: &Outage| new.started < reach && new.ended.is_none_or(|end| old.started < end);
         if let Some((first, last)) =
@@ -75,7 +76,8 @@ pub(super) fn merge(
             let knows_start =
                 old.started >= coverage.since && coverage.has_observed(old.started, new.started);
             if old.started <= new.started && !knows_start {
-                (new.started, new.planned) = (old.started, old.planned);
+                new.started = old.started;
+                new.planned = old.planned;
             } else if old.started.abs_diff(new.started) < JITTER {
                 new.started = old.started;
             }
@@ -151,7 +153,8 @@ mod tests {
 
     #[test]
     fn open_outage_survives_a_lost_disk() {
-        let (late, open) = (&[(900, 1_000)], &[(10, OPEN)]);
+        let late = &[(900, 1_000)];
+        let open = &[(10, OPEN)];
         check(late, open, &[], false, open);
         check(late, open, &[(902, OPEN)], false, open);
         check(late, open, &[], true, &[(10, 500)]);

@@ -90,7 +90,8 @@ pub(super) struct LocalOutages {
 }
 
 pub(super) fn collect(reading: &Reading<'_>) -> LocalOutages {
-    let (history, mut hosts) = (reading.history, HashMap::new());
+    let history = reading.history;
+    let mut hosts = HashMap::new();
     for cohort in history.cohorts(reading.snapshot) {
         let (Some(&number), Some(period)) = (cohort.targets.first(), cohort.periods.last()) else {
             continue;
@@ -187,14 +188,17 @@ async fn write(
     coverage: &UploadCoverage,
     live: &Live,
 ) -> Result<Vec<TargetId>, ArchiveError> {
-    let (database, cluster, until) = (writer.database, writer.cluster, period.end.to_string());
+    let database = writer.database;
+    let cluster = writer.cluster;
+    let until = period.end.to_string();
     let asked = hosts.iter().map(|(id, host)| {
         let first = host.outages.first().map_or(u64::MAX, |outage| outage.started);
         (&*id.group, &*id.target, first.min(period.start))
     });
     let asked = json(&asked.collect::<Vec<_>>())?;
     let stored: Vec<Vec<Outage>> = database.ask(STORED, &[cluster, &asked, &until]).await?;
-    let (mut changes, mut undecided) = (Vec::new(), Vec::new());
+    let mut changes = Vec::new();
+    let mut undecided = Vec::new();
     let overview = live.overview();
     for ((id, host), mut stored) in hosts.iter().zip(stored) {
         let index = overview.fleet.find(id);

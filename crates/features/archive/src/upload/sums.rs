@@ -160,14 +160,16 @@ pub(super) async fn write(
 ) -> Result<(), ArchiveError> {
     let [start, end, archived] = [period.start, period.end, archived].map(|time| time.to_string());
     let replace = async |rows: &[&SumRow], is_dry_run: bool| {
-        let (rows, divisor) = (json(&rows)?, if is_dry_run { "0" } else { "1" });
+        let rows = json(&rows)?;
+        let divisor = if is_dry_run { "0" } else { "1" };
         let parameters = [writer.cluster, &start, &end, &rows, &archived, divisor];
         match writer.database.run(WRITE, &parameters).await {
             Err(error) if is_dry_run && error.is_division_by_zero() => Ok(()),
             result => result.map(drop),
         }
     };
-    let (rows, mut accepted): (Vec<_>, Vec<&SumRow>) = (rows.iter().collect(), Vec::new());
+    let rows: Vec<_> = rows.iter().collect();
+    let mut accepted: Vec<&SumRow> = Vec::new();
     match replace(&rows, false).await {
         Err(error) if error.is_about_content() && !rows.is_empty() => {}
         result => return result,

@@ -46,7 +46,8 @@ impl JobBoard {
     /// Records a report for the job with this identity. Returns the id of the run and the version that has it, or `None` if there is
     /// no such job.
     pub fn receive_request(&self, job: [u64; 2], report: HttpReport) -> Option<(u32, u64)> {
-        let (table, mut run) = (self.table.load(), 0);
+        let table = self.table.load();
+        let mut run = 0;
         let entry = table.by_identity.get(&job)?;
         let version = self.update(entry, |record| {
             let now = (self.clock)().now;
@@ -90,7 +91,8 @@ impl JobBoard {
         identity: [u64; 2],
         message: &Message,
     ) -> (BeatFate, Option<Message>) {
-        let (table, report) = (self.table.load(), RunReport::decode(message));
+        let table = self.table.load();
+        let report = RunReport::decode(message);
         let mut fate = BeatFate::Stranger;
         let Some(entry) = table.reported(identity) else {
             return (fate, Some(message.refusal(fate)));
@@ -116,7 +118,8 @@ impl JobBoard {
         let Some(entry) = table.reported(part.identity) else {
             return BeatFate::Stranger;
         };
-        let (record, incoming) = (entry.record.current.load(), &entry.record.incoming);
+        let record = entry.record.current.load();
+        let incoming = &entry.record.incoming;
         let Some(run) = record.run_with_output(part.run) else {
             return BeatFate::Stale;
         };

@@ -57,7 +57,9 @@ impl Survey {
     }
 
     fn sum_up(&mut self) {
-        (self.counts, self.faulty, self.valid) = (BTreeMap::new(), Vec::new(), 0..u64::MAX);
+        self.counts = BTreeMap::new();
+        self.faulty = Vec::new();
+        self.valid = 0..u64::MAX;
         for (at, JobReading { status, judged, .. }) in self.readings.iter().enumerate() {
             *self.counts.entry(status.state.name()).or_default() += 1;
             self.faulty.extend(status.fault.is_some().then_some(at));
@@ -81,7 +83,9 @@ impl JobBoard {
     /// Judges all jobs at `now`.
     pub fn survey(&self, now: u64) -> MutexGuard<'_, Survey> {
         let mut survey = self.survey.lock().unwrap_or_else(PoisonError::into_inner);
-        let (version, table, clock) = (self.version(), self.table.load_full(), (self.clock)());
+        let version = self.version();
+        let table = self.table.load_full();
+        let clock = (self.clock)();
         let mut coverage = self.current_coverage();
         self.extend(&mut coverage, now);
         let is_new_table = !Arc::ptr_eq(&survey.table, &table);
@@ -93,7 +97,8 @@ impl JobBoard {
             || clock.step_since(survey.boot).is_some()
         {
             survey.readings.clear();
-            (survey.outages, survey.boot) = (coverage.outages().to_vec(), clock.boot);
+            survey.outages = coverage.outages().to_vec();
+            survey.boot = clock.boot;
         } else if survey.version == version && survey.valid.contains(&now) {
             return survey;
         }

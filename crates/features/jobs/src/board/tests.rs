@@ -146,7 +146,8 @@ fn output_arrives_in_parts_and_reaches_other_monitors() {
 fn monitor_that_gets_a_job_later_is_told_its_runs_once() {
     let first = start(&[job(None, 3_600)], SavedJobs::default());
     succeed(&first, "any", 1);
-    let (mut told, mut heard) = (SeenRecords::default(), SeenRecords::default());
+    let mut told = SeenRecords::default();
+    let mut heard = SeenRecords::default();
     assert_eq!(first.changes(&mut told).len(), 1);
     wait(60_000);
     let second = start(&[job(None, 3_600)], SavedJobs::default());

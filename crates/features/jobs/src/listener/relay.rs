@@ -42,7 +42,8 @@ pub(super) async fn send(
         ..Message::beat(host, service, 1, epoch, clock::monotonic().0).with_details()
     };
     let beat = if works { beat } else { beat.with_failure() };
-    let (socket, mut fate) = (BeatSocket::open(keys).await, None);
+    let socket = BeatSocket::open(keys).await;
+    let mut fate = None;
     for _ in 0..ATTEMPTS {
         waiting.retain(|&monitor| socket.send(&beat, monitor).is_ok());
         let deadline = Instant::now() + ACK_TIMEOUT;

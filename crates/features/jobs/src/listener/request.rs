@@ -119,7 +119,9 @@ fn outcome_in(query: &str) -> Result<Outcome, &'static str> {
 
 /// Returns a query in lower case, with the name `jobStatus` as `job_status`.
 fn snake_case(query: &str) -> String {
-    let (mut lower, mut is_name, mut last) = (String::new(), true, '&');
+    let mut lower = String::new();
+    let mut is_name = true;
+    let mut last = '&';
     for letter in query.chars() {
         is_name = letter == '&' || is_name && letter != '=';
         if is_name && last.is_ascii_lowercase() && letter.is_ascii_uppercase() {
@@ -176,8 +178,8 @@ mod tests {
 
     #[test]
     fn only_a_clear_success_counts_as_one() {
-        let (end, failed) =
-            (|status| Ok(Signal::End(Outcome::Exit(status))), Ok(Signal::End(Outcome::Failed)));
+        let end = |status| Ok(Signal::End(Outcome::Exit(status)));
+        let failed = Ok(Signal::End(Outcome::Failed));
         for (url, signal) in [
             ("/t", end(0)),
             ("/ping/t/", end(0)),

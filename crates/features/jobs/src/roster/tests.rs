@@ -25,7 +25,8 @@ fn follow(roster: &Roster, fleet: Fleet) {
 
 /// Returns a roster on which the job of `db-1` has failed.
 fn failed() -> Roster {
-    let (roster, (settings, fleet)) = (Roster::default(), read("db-1, db-2"));
+    let roster = Roster::default();
+    let (settings, fleet) = read("db-1, db-2");
     roster.configure(settings, Vec::new(), clock::unix_millis());
     follow(&roster, fleet);
     let report = HttpReport { random: 1, outcome: Some(Outcome::Failed), ..HttpReport::default() };
@@ -54,7 +55,8 @@ fn selector_follows_the_fleet_and_a_host_that_returns_has_its_runs() {
 
 #[test]
 fn hosts_keep_their_job_after_a_restart_until_all_sources_are_read() {
-    let (saved, roster) = (failed().board.save(), Roster::default());
+    let saved = failed().board.save();
+    let roster = Roster::default();
     let (settings, mut fleet) = read("db-3");
     roster.configure(settings, saved.records.clone().into_iter().collect(), clock::unix_millis());
     roster.board.restore(saved, clock::unix_millis());
@@ -115,9 +117,11 @@ fn jobs_beyond_the_limit_are_a_finding_that_names_them() {
 
 #[test]
 fn report_under_a_plain_name_counts_for_the_first_listed_host() {
-    let (roster, (settings, mut fleet)) = (Roster::default(), read("192.0.2.9, 192.0.2.1"));
+    let roster = Roster::default();
+    let (settings, mut fleet) = read("192.0.2.9, 192.0.2.1");
     for target in fleet.targets.iter_mut().flatten().take(2) {
-        (target.name, target.origin) = (Name::Given("gw".into()), Origin::Listed);
+        target.name = Name::Given("gw".into());
+        target.origin = Origin::Listed;
     }
     fleet.rename_namesakes();
     let job = settings.selected[0].1.clone();
@@ -141,7 +145,8 @@ jobs: [{{name: backup, hosts: group=prod, every: 1h}}]"
         );
         let mut config = testing::read(&text, &[SECTION]).unwrap();
         let fleet = config.take_fleet(|_| None).succeed(&Fleet::default(), &[]);
-        let (roster, now) = (Roster::default(), clock::unix_millis());
+        let roster = Roster::default();
+        let now = clock::unix_millis();
         roster.configure(config.features.get(), Vec::new(), now);
         follow(&roster, fleet.clone());
         let targets = roster.board.readings(now)[0].job.targets(&fleet);

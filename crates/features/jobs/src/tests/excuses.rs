@@ -67,7 +67,8 @@ fn missing_run_is_excused_only_where_the_job_usually_starts() {
 
 #[test]
 fn end_is_awaited_if_only_the_start_was_lost() {
-    let (mut job, due) = (regular(false), 4 * DAY + 2 * HOUR);
+    let mut job = regular(false);
+    let due = 4 * DAY + 2 * HOUR;
     job.outage(due - MINUTE, 2 * MINUTE);
     assert_eq!(job.says(due + 3 * HOUR), "ok");
     assert_eq!(job.says(due + 3 * HOUR + MINUTE), "missed: did not start at 02:00 UTC");

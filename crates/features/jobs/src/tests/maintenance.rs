@@ -36,7 +36,9 @@ fn only_runs_that_were_due_in_it_are_excused() {
 
 #[test]
 fn excuses_outlast_later_windows() {
-    let (mut skipped, mut failed, mut hung) = (nightly(), nightly(), nightly());
+    let mut skipped = nightly();
+    let mut failed = nightly();
+    let mut hung = nightly();
     failed.run(DAY + 2 * HOUR, 3);
     hung.start(DAY + 2 * HOUR);
     for (job, expected) in [(&mut skipped, "ok"), (&mut failed, "ok"), (&mut hung, "running")] {
@@ -61,7 +63,8 @@ fn earlier_failure_lasts_until_a_success() {
 
 #[test]
 fn monitor_that_was_stopped_learns_of_a_window_that_is_over() {
-    let (mut own, mut other) = (nightly(), nightly());
+    let mut own = nightly();
+    let mut other = nightly();
     other.maintain(DAY, DAY + 4 * HOUR);
     own.record.adopt_maintenance(&own.schedule, &other.record, START + DAY + 5 * HOUR);
     assert_eq!(own.says(DAY + 5 * HOUR), "ok");

@@ -23,7 +23,8 @@ fn hung_run_overruns_until_it_ends_also_on_other_monitors() {
     let mut peer = Trial::new(job.schedule.rhythm.clone());
     peer.record.merge(&job.record);
     assert_eq!(peer.says(3 * HOUR), OVERRUN);
-    (job.run, job.sent) = (start.run, start.sent);
+    job.run = start.run;
+    job.sent = start.sent;
     job.report(3 * HOUR, SUCCESS);
     peer.record.merge(&job.record);
     assert_eq!([job.says(3 * HOUR), peer.says(3 * HOUR)], ["ok"; 2]);

@@ -85,7 +85,8 @@ pub(super) async fn get_fleet(
     let now = clock::unix_millis().div_ceil(1_000);
     let times = times(query.since, query.until, now)?;
     let live = &shared.web.exporter.live;
-    let (board, fleet) = (live.extensions.board::<LatencyBoard>(), live.fleet.load_full());
+    let board = live.extensions.board::<LatencyBoard>();
+    let fleet = live.fleet.load_full();
     let tier = board.tier_for(&times, now, POINTS);
     let mut page = FleetLatency {
         since: rfc3339(times.start * 1_000),
@@ -96,11 +97,13 @@ pub(super) async fn get_fleet(
     let Some(folder) = board.folder.get().cloned() else {
         return Ok(answer(&page));
     };
-    let (order, skip) = (query.order.unwrap_or(Order::Troubled), query.skip.0 as usize);
+    let order = query.order.unwrap_or(Order::Troubled);
+    let skip = query.skip.0 as usize;
     let unused = unused_addresses(live, &fleet);
     let read = move |_: &Path| {
         let mut members = members(&board, &fleet, &unused);
-        (page.recorded, page.count) = (true, members.len());
+        page.recorded = true;
+        page.count = members.len();
         if members.len() > MAX_RANKED {
             members = worst_at_end(&folder, &members, tier, &times, order)?;
         }

@@ -111,8 +111,10 @@ impl Members {
         label: Option<&Selector>,
         kind: Option<MemberKind>,
     ) -> Result<Self, Problem> {
-        let (overview, settings) = (live.overview(), live.incidents.settings.load_full());
-        let (fleet, topology) = (&*overview.fleet, &settings.topology);
+        let overview = live.overview();
+        let settings = live.incidents.settings.load_full();
+        let fleet = &*overview.fleet;
+        let topology = &settings.topology;
         let labels = label.map(|label| label.read(fleet)).transpose()?;
         let matcher = TargetMatcher {
             group: group.map(|name| find_group(fleet, name)).transpose()?,
@@ -120,7 +122,9 @@ impl Members {
             ..TargetMatcher::default()
         };
         let board = live.extensions.board::<LatencyBoard>();
-        let (mut hosts, mut zones, mut observed) = (Vec::new(), BTreeMap::new(), 0);
+        let mut hosts = Vec::new();
+        let mut zones = BTreeMap::new();
+        let mut observed = 0;
         for index in matcher.filter(&overview, fleet.iter()) {
             let Some((target, trouble)) = fleet.target(index).zip(trouble(&overview, index)) else {
                 continue;

@@ -128,7 +128,8 @@ pub(super) fn graphs(
     order: Order,
     places: Range<usize>,
 ) -> io::Result<(Vec<LatencyGraph>, Option<String>)> {
-    let (mut graphs, mut damaged) = (Vec::new(), DamagedFiles::new());
+    let mut graphs = Vec::new();
+    let mut damaged = DamagedFiles::new();
     let keys: Vec<_> = members.iter().map(|member| member.series.key()).collect();
     let mut ranked = rank(folder, &keys, tier, times.clone(), order, &mut damaged)?;
     put_unused_last(&mut ranked, members);
@@ -151,7 +152,8 @@ pub(super) async fn get_overview(
 ) -> Result<Response, Problem> {
     let now = clock::unix_millis().div_ceil(1_000);
     let times = times(query.since, query.until, now)?;
-    let (order, skip) = (query.order, query.skip.0 as usize);
+    let order = query.order;
+    let skip = query.skip.0 as usize;
     let live = shared.web.exporter.live.clone();
     let board = live.extensions.board::<LatencyBoard>();
     let tier = board.tier_for(&times, now, POINTS);
@@ -171,7 +173,8 @@ pub(super) async fn get_overview(
         graphs: Vec::new(),
     };
     if let Some(folder) = board.folder.get().cloned() {
-        let (members, places) = (members.candidates, skip..skip + GRAPHS);
+        let members = members.candidates;
+        let places = skip..skip + GRAPHS;
         let read = move |_: &Path| graphs(&board, &folder, &members, tier, &times, order, places);
         (overview.graphs, overview.damage) = read_history(&shared, read).await?;
     }

@@ -115,7 +115,8 @@ impl LatencySubject {
         topology: &[String],
         selector: &LabelMatchers,
     ) -> Option<Self> {
-        let (fleet, text) = (&overview.fleet, selector.to_string());
+        let fleet = &overview.fleet;
+        let text = selector.to_string();
         let labels = text.split(',').map(|condition| {
             let (name, value) =
                 condition.split_once('=').filter(|(_, value)| !value.starts_with('~'))?;

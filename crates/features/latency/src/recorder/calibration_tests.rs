@@ -84,7 +84,8 @@ impl Site {
         let Some(elapsed) = self.now.checked_sub(100 * u64::from(host.0)) else {
             return;
         };
-        let (age, observed) = (elapsed % class.interval.as_millis() as u64, &self.live.observed);
+        let age = elapsed % class.interval.as_millis() as u64;
+        let observed = &self.live.observed;
         let row = &observed.table.rows()[host];
         let seq = if age == 0 { row.open() } else { row.sent() };
         let delay = link(host.0, seq);

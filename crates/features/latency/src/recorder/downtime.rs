@@ -111,11 +111,13 @@ impl OutageClock {
             Self::DOWN => State::Dead,
             _ => State::Critical,
         };
-        let (mut since, mut down) = (period.start, 0);
+        let mut since = period.start;
+        let mut down = 0;
         for change in changes.iter().chain([&latest]).filter(|change| change.at < period.end) {
             let at = change.at.max(since);
             down += self.pass(state, at - since);
-            (state, since) = (change.state, at);
+            state = change.state;
+            since = at;
         }
         down += self.pass(state, period.end - since);
         let periods = down as f64 / (period.end - period.start) as f64;
@@ -155,7 +157,9 @@ mod tests {
     fn downtime_in_report(changes: &[Change]) -> u64 {
         let mut timeline = StateTimeline::default();
         for [before, change] in changes.array_windows() {
-            let (at, from, to) = (change.at, Some(before.state), Some(change.state));
+            let at = change.at;
+            let from = Some(before.state);
+            let to = Some(change.state);
             timeline.change(StateChange { at, from, to, cause: 0 }, &[]);
         }
         timeline.end(Up, END, &[]);
@@ -163,7 +167,9 @@ mod tests {
     }
 
     fn downtime_in_history(changes: &[Change], period: u64, has_events: bool) -> u64 {
-        let (mut clock, mut samples, mut down) = (OutageClock::UP, Samples::default(), 0.0);
+        let mut clock = OutageClock::UP;
+        let mut samples = Samples::default();
+        let mut down = 0.0;
         for start in (0..END).step_by(period as usize) {
             let end = start + period;
             let [first, next] =
@@ -181,7 +187,8 @@ mod tests {
 
     #[test]
     fn host_that_never_answered_has_no_uptime() {
-        let (mut clock, mut samples) = (OutageClock::NEW, Samples::default());
+        let mut clock = OutageClock::NEW;
+        let mut samples = Samples::default();
         for (start, state) in [(0, State::Pending), (5_000, Critical), (10_000, Dead)] {
             let latest = Change { at: start + 2_000, state };
             let (state, correction) = clock.sample(&(start..start + 5_000), &[latest], latest);

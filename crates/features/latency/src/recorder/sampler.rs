@@ -118,7 +118,8 @@ impl Sampler {
 
     /// Takes one sample of each host. It was `due` at this time, ms of the monotonic clock.
     pub fn sample(&mut self, live: &Live, due: u64) {
-        let (snapshot, settings) = (live.snapshot(), live.incidents.settings.load_full());
+        let snapshot = live.snapshot();
+        let settings = live.incidents.settings.load_full();
         if !Arc::ptr_eq(&self.fleet, &snapshot.fleet) || self.topology != settings.topology {
             downtime::forget_removed(&mut self.clocks, &self.fleet, &snapshot.fleet);
             let changed = snapshot.fleet.changes_since(&self.fleet);
@@ -128,7 +129,8 @@ impl Sampler {
                     "topology has changed: zones below a new or removed level start a new history of delay and loss"
                 );
             }
-            (self.fleet, self.topology) = (snapshot.fleet.clone(), settings.topology.clone());
+            self.fleet = snapshot.fleet.clone();
+            self.topology = settings.topology.clone();
             let has_room = self.fleet.len() <= self.most_hosts;
             let had_room = self.board.has_room.swap(has_room, Relaxed);
             if !has_room && (had_room || self.last_due.is_none()) {
@@ -160,12 +162,14 @@ impl Sampler {
             let is_same_host = seq >= cursor.seq && pings.iter().all(|&count| count < 1 << 15);
             let pings = if is_same_host { pings } else { [0; 2] };
             let rtt = (pings[0] > 0).then(|| judged_rtt(&live.observed, host));
-            (cursor.seq, cursor.tally) = (seq, tally);
+            cursor.seq = seq;
+            cursor.tally = tally;
             let changed = changes.next_if(|&(&next, _)| next == host);
             let verdict = snapshot.verdict(host);
             let is_covered =
                 cover.as_ref().is_some_and(|covers| !verdict.state().is_up() && covers(target));
-            let (latest, clock) = (Change::from(verdict), &mut self.clocks[host.get()]);
+            let latest = Change::from(verdict);
+            let clock = &mut self.clocks[host.get()];
             let (state, correction) = if is_covered || snapshot.maintenance.contains_key(&host) {
                 *clock = OutageClock::default();
                 (HostState::Maintenance, 0.0)
@@ -234,12 +238,14 @@ impl Sampler {
         };
         // One target for each entry of `self.scopes`.
         let mut examples = Vec::new();
-        let (mut previous, mut scopes) = (None, 0);
+        let mut previous = None;
+        let mut scopes = 0;
         self.host_series.clear();
         self.scopes.clear();
         self.scope_numbers.clear();
         for (host, target) in fleet.iter() {
-            let (cursor, class) = (&mut self.cursors[host.get()], fleet.class_of(target));
+            let cursor = &mut self.cursors[host.get()];
+            let class = fleet.class_of(target);
             if self.board.records_hosts(class) {
                 let series = number(&Series::host(&fleet.id_of(target)));
                 self.host_series.insert(host, series);
@@ -256,7 +262,8 @@ impl Sampler {
             cursor.scopes = scopes;
         }
         let pinged = pinged_zones(fleet, &examples, &self.topology);
-        let (mut exposed, mut outline) = (HashMap::new(), Outline::default());
+        let mut exposed = HashMap::new();
+        let mut outline = Outline::default();
         for target in examples {
             outline.add(fleet, target, &self.topology);
             let all = scopes_of(fleet, target, &self.topology, &pinged).into_iter();

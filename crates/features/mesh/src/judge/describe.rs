@@ -72,9 +72,11 @@ impl Facts {
         since: u32,
         evidence: &Evidence,
     ) -> Self {
-        let (Evidence { zones, hosts, cells, .. }, suspect) = (evidence, finding.suspect);
+        let Evidence { zones, hosts, cells, .. } = evidence;
+        let suspect = finding.suspect;
         let side = (0..2).find(|&side| {
-            let (other, rate) = (1 - side, finding.rates()[side]);
+            let other = 1 - side;
+            let rate = finding.rates()[side];
             finding.trials[other] * rate >= 8.0 && finding.rates()[other] < rate / 8.0
         });
         let trials =
@@ -90,7 +92,8 @@ impl Facts {
         };
         let affected: HashSet<_> =
             links.iter().flat_map(|(ends, _)| *ends).filter(is_named).collect();
-        let (mut delays, mut on_bad_ports) = ([MeanDelay::default(); 2], 0.0);
+        let mut delays = [MeanDelay::default(); 2];
+        let mut on_bad_ports = 0.0;
         for (ends, link) in links {
             let cell = cells.get(hosts[ends[0]].zone, hosts[ends[1]].zone);
             delays[0].add(link.delay as f32, 1.0);
@@ -120,7 +123,8 @@ pub(super) fn path(
     fleet: &Fleet,
     time: u64,
 ) -> Option<BrokenPath> {
-    let (facts, zones) = (case.facts.as_ref()?, &evidence.zones);
+    let facts = case.facts.as_ref()?;
+    let zones = &evidence.zones;
     let scope = case.suspect.scope(zones, fleet)?;
     let measurement = match case.kind {
         IncidentKind::Loss => Some(Measurement::Loss {

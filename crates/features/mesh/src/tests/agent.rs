@@ -81,7 +81,8 @@ fn agent_stops_without_its_monitor() {
 #[test]
 fn reports_show_the_true_loss_at_any_interval() {
     for interval in [100, 200, 500, 1_000] {
-        let (mut agent, mut sent) = (assigned(interval, 4), Sent::default());
+        let mut agent = assigned(interval, 4);
+        let mut sent = Sent::default();
         while sent.reports.len() < 12 {
             let now = agent.next_round().unwrap();
             sent.now = now;
@@ -163,7 +164,8 @@ fn paused_agent_reports_no_loss() {
 fn monitor_accepts_a_report_once_and_only_from_its_host() {
     let mut mesh = Mesh::new(MeshSettings::default(), KEYS, 1, START);
     mesh.set_fleet(Shape::new(1, 1, 5).fleet(), &IncidentSettings::default());
-    let (mut agent, (_, invitation)) = (agent(), mesh.invite(1).remove(0));
+    let mut agent = agent();
+    let (_, invitation) = mesh.invite(1).remove(0);
     let mut tell = |bytes: &[u8]| {
         let (header, body, _) = wire::decode(bytes, &KEYS).unwrap();
         agent.hear((header, body), route(), START, |_| true)

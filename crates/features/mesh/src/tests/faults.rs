@@ -54,8 +54,8 @@ fn scenario(name: &str, world: &mut World) -> Scenario {
     let rack = world.random.random_range(0..shape.racks());
     let one = world.random.random_range(0..shape.sites - 1);
     let sites = [one, world.random.random_range(one + 1..shape.sites)];
-    let (of_rack, of_sites) =
-        (format!("rack=r{rack}<>*"), format!("site=s{}<>site=s{}", sites[0], sites[1]));
+    let of_rack = format!("rack=r{rack}<>*");
+    let of_sites = format!("site=s{}<>site=s{}", sites[0], sites[1]);
     let only = format!("only from site=s{} to site=s{}", sites[0], sites[1]);
     let seed: u64 = world.random.random();
     let (fault, kind, scope, cause): (Fault, _, _, _) = match name {
@@ -119,7 +119,8 @@ const SCENARIOS: [&[&str]; 11] = [
 fn trial(shape: Shape, faults: &[&str], seed: u64) -> Result<Vec<u64>, String> {
     let mut world = World::warm(shape, seed);
     world.faults.push(background(0.000_1));
-    let (start, mut expected) = (world.second, Vec::new());
+    let start = world.second;
+    let mut expected = Vec::new();
     for name in faults {
         let (fault, incident, cause, deadline) = scenario(name, &mut world);
         world.faults.push(fault);
@@ -194,7 +195,8 @@ fn judge_stays_quiet(shape: Shape, periods: u64) {
     world.run(60);
     let peers = |host| world.mesh.peers_of(host).into_iter().map(move |peer| [host, peer]);
     let links: Vec<_> = (0..shape.hosts()).flat_map(peers).collect();
-    let (evidence, mut judge) = (&mut world.mesh.evidence, Judge::default());
+    let evidence = &mut world.mesh.evidence;
+    let mut judge = Judge::default();
     let mut owed = 0.0;
     for period in 0..periods {
         owed += links.len() as f64 * 0.001 * world.random.random_range(0.5..1.5);
@@ -203,7 +205,8 @@ fn judge_stays_quiet(shape: Shape, periods: u64) {
             let lost = if is_burst { world.random.random_range(1..=10) } else { 1 };
             let ends = links[world.random.random_range(0..links.len())];
             let link = evidence.links.entry(ends, evidence.round).unwrap();
-            (link.lost[0], link.needs_life) = (link.lost[0] + lost, 0);
+            link.lost[0] = link.lost[0] + lost;
+            link.needs_life = 0;
             owed -= f64::from(lost);
         }
         evidence.links.next_period(evidence.round);

@@ -49,7 +49,8 @@ fn every_host_rack_and_pair_of_sites_is_covered_at_once() {
 #[test]
 fn pairs_of_racks_are_covered_in_turn() {
     let shape = Shape::new(5, 50, 16);
-    let (fleet, mut covered) = (shape.fleet(), BTreeSet::new());
+    let fleet = shape.fleet();
+    let mut covered = BTreeSet::new();
     for turn in 1..=25 {
         covered
             .extend(links(&fleet, turn).into_iter().map(|ends| ends.map(|host| shape.rack(host))));

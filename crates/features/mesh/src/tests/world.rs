@@ -189,7 +189,8 @@ impl World {
     }
 
     fn run_monitor(&mut self) {
-        let (now, time) = (Moment(self.second * SECOND), (self.start + self.second) * 1_000);
+        let now = Moment(self.second * SECOND);
+        let time = (self.start + self.second) * 1_000;
         let dead = self.dead.keys().filter_map(|&host| match self.condition(TargetIndex(host)) {
             HostCondition::Well => None,
             HostCondition::Silent => Some((TargetIndex(host), Liveness::Doubtful)),
@@ -263,7 +264,8 @@ impl World {
         sent.now = now;
         agent.round(now, &KEYS, sent);
         for due in sent.pings.drain(..) {
-            let (to, port) = (host(due.to), due.port);
+            let to = host(due.to);
+            let port = due.port;
             let ping = wire::mark_ping(Message::ping(due.number, due.seq, from, 0), due.zone);
             if !self.passes(Packet { from, to, port, is_pong: false }) {
                 continue;

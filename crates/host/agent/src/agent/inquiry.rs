@@ -62,7 +62,8 @@ impl Reply {
 /// it see it up. As with [acks](super::votes), a silent monitor is not known to judge it.
 fn is_confirmed(replies: &[Reply]) -> bool {
     let count = |wanted| replies.iter().filter(|&&reply| reply == wanted).count();
-    let (up, abstaining) = (count(Reply::State(State::Up)), count(Reply::Elsewhere));
+    let up = count(Reply::State(State::Up));
+    let abstaining = count(Reply::Elsewhere);
     let judging = replies.len() - abstaining - count(Reply::Missing);
     up + abstaining > replies.len() / 2 && up > judging / 2
 }
@@ -151,7 +152,8 @@ mod tests {
     const RECORDED: Answer = |query| UP(Message { epoch: !query.epoch, ..query });
 
     async fn ask(answers: &[Answer]) -> Liveness {
-        let (key, mut monitors) = (Key::from_bytes([7; 16]), Vec::new());
+        let key = Key::from_bytes([7; 16]);
+        let mut monitors = Vec::new();
         for (number, &answer) in answers.iter().enumerate() {
             let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
             monitors.push((format!("mon-{number}"), socket.local_addr().ok()));
@@ -163,7 +165,9 @@ mod tests {
                 }
             });
         }
-        let (host, service, keys) = ("web-1".into(), "app".into(), [key; 2]);
+        let host = "web-1".into();
+        let service = "app".into();
+        let keys = [key; 2];
         Inquiry { host, service, keys, monitors }.run().await
     }
 

@@ -88,8 +88,10 @@ impl MonitorLink {
     pub fn with_acks(mut self, acks: bool) -> Self {
         if self.acks != acks {
             self.services.clear();
-            (self.acks, self.silent) = (acks, false);
-            (self.last_answer, self.sent_to) = (None, None);
+            self.acks = acks;
+            self.silent = false;
+            self.last_answer = None;
+            self.sent_to = None;
         }
         self
     }

@@ -57,7 +57,8 @@ impl ScheduledFailure {
     fn take_due(&mut self, revision: u8, now: Instant) -> Vec<AgentNote> {
         let [mut due, output] = AgentNote::of_reason_and_output(&self.failure, revision);
         if self.due <= now {
-            (self.due, self.pause) = (now + self.pause, REPEAT_INTERVAL);
+            self.due = now + self.pause;
+            self.pause = REPEAT_INTERVAL;
         } else {
             due.clear();
         }
@@ -126,7 +127,8 @@ impl NoteSchedule {
     /// Makes the reason due at once, because monitors drop it at any later heartbeat.
     pub fn renew(&mut self, now: Instant) {
         if let Some(known) = &mut self.failure {
-            (known.due, known.pause) = (now, FIRST_PAUSE);
+            known.due = now;
+            known.pause = FIRST_PAUSE;
         }
     }
 
@@ -173,7 +175,8 @@ mod tests {
 
     /// Returns the second of each note that is sent, if the check at each second has this result.
     fn times(result: impl Fn(u64) -> Option<(u32, String)>) -> Vec<u64> {
-        let (mut schedule, begin) = (NoteSchedule::default(), Instant::now());
+        let mut schedule = NoteSchedule::default();
+        let begin = Instant::now();
         let sent = |second: u64| {
             let now = begin + Duration::from_secs(second);
             let failure = result(second).map(|(status, body)| {
@@ -207,7 +210,8 @@ mod tests {
         let line = "disk /var/lib/app is full";
         let failure = CheckFailure::new(CheckFailureKind::HttpStatus, 503, b"", line.as_bytes());
         let [reason, output] = AgentNote::of_reason_and_output(&failure, 1);
-        let (mut schedule, begin) = (NoteSchedule::default(), Instant::now());
+        let mut schedule = NoteSchedule::default();
+        let begin = Instant::now();
         schedule.set_failure(Some(failure), begin);
         assert_eq!(schedule.take_due(begin), reason);
         let mut sent = Vec::new();
@@ -222,8 +226,10 @@ mod tests {
 
     #[test]
     fn phase_of_a_restart_is_sent_three_times_with_its_age() {
-        let (mut schedule, begin) = (NoteSchedule::default(), Instant::now());
-        let (number, phase) = (7, RestartPhase::Failed);
+        let mut schedule = NoteSchedule::default();
+        let begin = Instant::now();
+        let number = 7;
+        let phase = RestartPhase::Failed;
         schedule.add_restart(number, phase, begin);
         let times = (0..10).map(|half| begin + Duration::from_millis(500 * half));
         let sent: Vec<_> = times.flat_map(|now| schedule.take_due(now)).collect();

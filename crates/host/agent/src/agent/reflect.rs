@@ -31,7 +31,8 @@ impl Agent {
         };
         match start(places.as_ref(), host, keys) {
             Ok(reflector) => {
-                (self.reflector, self.places) = (reflector, places);
+                self.reflector = reflector;
+                self.places = places;
                 Ok(())
             }
             Err(error) => {

@@ -77,7 +77,9 @@ pub struct RestartHistory {
 impl RestartHistory {
     /// Notes that a check has passed.
     pub fn pass(&mut self) {
-        (self.failed, self.in_vain, self.ended) = (0, 0, None);
+        self.failed = 0;
+        self.in_vain = 0;
+        self.ended = None;
     }
 
     /// Returns whether the latest restart follows one that has not helped.
@@ -217,7 +219,8 @@ mod tests {
 
     #[test]
     fn starts_that_were_only_waited_for_use_up_no_restart() {
-        let (mut history, mut now) = (RestartHistory::default(), Instant::now());
+        let mut history = RestartHistory::default();
+        let mut now = Instant::now();
         for _ in 0..=LIMITS.per_hour {
             let steps = [(); 3].map(|()| history.fail(LIMITS, Some(10), now));
             assert_eq!(steps[2], RestartStep::Restart);
@@ -250,7 +253,8 @@ mod tests {
         fn restarts_never_exceed_the_limit(outcomes in prop::collection::vec((any::<bool>(), 1_u64..600), 1..500)) {
             let mut history = RestartHistory::default();
             let mut now = Instant::now();
-            let (mut failed, mut restarts) = (0, Vec::new());
+            let mut failed = 0;
+            let mut restarts = Vec::new();
             for (passes, seconds) in outcomes {
                 now += Duration::from_secs(seconds);
                 if passes {

@@ -93,8 +93,10 @@ mod tests {
 
     /// Returns when checks with these results begin, s. Repeats are negative.
     fn times(interval: u64, results: &str) -> Vec<i64> {
-        let (begin, seconds) = (Instant::now(), Duration::from_secs);
-        let (mut schedule, mut now) = (Schedule::new(seconds(interval), seconds(2), begin), begin);
+        let begin = Instant::now();
+        let seconds = Duration::from_secs;
+        let mut schedule = Schedule::new(seconds(interval), seconds(2), begin);
+        let mut now = begin;
         let check = |result| {
             let is_repeat;
             (now, is_repeat) = schedule.next(now);

@@ -237,7 +237,9 @@ impl ServiceWatch {
         self.notes.set_failure(failure, now);
         match result.outcome {
             Ok(()) => {
-                (watched.passed, watched.reports, watched.starts_until) = (Some(now), None, None);
+                watched.passed = Some(now);
+                watched.reports = None;
+                watched.starts_until = None;
                 watched.restarts.pass();
             }
             Err(Failure::Broken(_)) => watched.passed = None,
@@ -336,7 +338,8 @@ impl ServiceWatch {
 
     /// Logs each change of the outcome once. Output that differs does not count as a change.
     fn log_outcome(&mut self, result: &CheckResult, now: Instant, metrics: &Metrics) {
-        let (name, outcome) = (&self.name, &result.outcome);
+        let name = &self.name;
+        let outcome = &result.outcome;
         metrics.check(name, outcome.is_ok());
         let Some(watched) = &mut self.watched else {
             return;

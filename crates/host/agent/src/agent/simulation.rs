@@ -58,7 +58,8 @@ impl SimulatedService {
             SimulatedCheck::Exits(status) => Err(Failure::Broken(Fault::Exit(status))),
             SimulatedCheck::Hangs => Err(Failure::Broken(Fault::TimedOut(self.timeout))),
         };
-        let (line, now) = (String::new(), Instant::now());
+        let line = String::new();
+        let now = Instant::now();
         let result = CheckResult { outcome, line };
         self.is_beat_due |= self.watch.record_check(&result, None, now, &self.metrics);
         let begins = self.restart.is_none() && self.watch.due_restart(None, now).is_some();

@@ -73,7 +73,8 @@ pub async fn run(config: AgentConfig) -> anyhow::Result<Trial> {
             (index, vec![row])
         });
     }
-    let (before, has_checks) = (tasks.len(), !config.services.is_empty());
+    let before = tasks.len();
+    let has_checks = !config.services.is_empty();
     for (index, service) in config.services.into_iter().enumerate() {
         tasks.spawn(async move {
             let row = ResultRow {
@@ -189,7 +190,8 @@ impl ServiceQuery {
     }
 
     fn question(&self, service: &str) -> Message {
-        let (host, service) = (identity(&self.host), identity(service));
+        let host = identity(&self.host);
+        let service = identity(service);
         Message::beat(host, service, 0, self.epoch, clock::monotonic().0).with_details()
     }
 
@@ -223,7 +225,8 @@ impl fmt::Display for Trial {
             // Formatting panics at a width above 65,535.
             widths.max().unwrap_or_default().min(200)
         };
-        let (name, what) = (width(|row| &row.name), width(|row| &row.what));
+        let name = width(|row| &row.name);
+        let what = width(|row| &row.what);
         for row in &self.rows {
             let found = match &row.found {
                 Ok(found) => found.clone(),

@@ -148,7 +148,9 @@ async fn follow_name(
     addresses: watch::Sender<Option<Result<SocketAddr, String>>>,
     mut requests: watch::Receiver<bool>,
 ) {
-    let (mut known, mut failed, mut unknown) = (None, false, false);
+    let mut known = None;
+    let mut failed = false;
+    let mut unknown = false;
     let mut next_switch = Instant::now();
     loop {
         let found = name.look_up(known, failed && Instant::now() >= next_switch).await;
@@ -158,7 +160,8 @@ async fn follow_name(
                     tracing::info!(monitor = %name.text, %address, "{}: sending beats to {address} from now on", name.text);
                     next_switch = Instant::now() + RETRY_INTERVAL;
                 }
-                (known, unknown) = (Some(*address), false);
+                known = Some(*address);
+                unknown = false;
             }
             Err(error) if !unknown => {
                 tracing::warn!("{error}");

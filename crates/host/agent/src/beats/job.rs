@@ -144,10 +144,8 @@ impl OutputPart {
         bytes[..self.bytes.len()].copy_from_slice(&self.bytes);
         let words = bytes.as_chunks().0;
         let word = |at: usize| u32::from_be_bytes(words[at]);
-        let (seq, time) = (
-            (self.length << 16 | self.offset) as u32,
-            u64::from(word(2)) << 32 | u64::from(word(3)),
-        );
+        let seq = (self.length << 16 | self.offset) as u32;
+        let time = u64::from(word(2)) << 32 | u64::from(word(3));
         let [host, job] = self.identity;
         let beat = Message::beat(host, !job, seq, self.run, time).with_details();
         Message {
@@ -162,7 +160,8 @@ impl OutputPart {
 
     /// Reads a heartbeat for which [`is_job_message`] holds; `None` if it is not a valid part.
     pub fn decode(message: &Message) -> Option<Self> {
-        let (length, offset) = (message.seq as usize >> 16, message.seq as usize & 0xffff);
+        let length = message.seq as usize >> 16;
+        let offset = message.seq as usize & 0xffff;
         if message.flags & OUTPUT == 0 || offset >= length || length > OUTPUT_LENGTH {
             return None;
         }

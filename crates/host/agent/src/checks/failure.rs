@@ -29,7 +29,8 @@ pub struct Hindrance {
 
 impl From<&str> for Hindrance {
     fn from(text: &str) -> Self {
-        let (kind, text) = (Kind::CannotCheck, text.to_owned());
+        let kind = Kind::CannotCheck;
+        let text = text.to_owned();
         Self { kind, text }
     }
 }

@@ -81,7 +81,8 @@ impl FileCheck {
         if age <= self.fresh {
             return Ok(());
         }
-        let (path, fresh) = (self.path.clone(), self.fresh);
+        let path = self.path.clone();
+        let fresh = self.fresh;
         Err(Fault::OldFile { path, age, fresh }.into())
     }
 }

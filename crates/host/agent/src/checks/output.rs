@@ -96,7 +96,8 @@ mod tests {
 
     #[tokio::test]
     async fn oldest_of_too_many_drained_pipes_is_closed() {
-        let (mut drains, mut writers) = (PipeDrains(VecDeque::new()), Vec::new());
+        let mut drains = PipeDrains(VecDeque::new());
+        let mut writers = Vec::new();
         let mut add = |drains: &mut PipeDrains| {
             let (reader, [writer, _]) = pipe().unwrap();
             writers.push(writer);

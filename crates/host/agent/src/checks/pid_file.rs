@@ -62,7 +62,8 @@ fn check(path: PathBuf) -> Result<(), Failure> {
 
 /// Returns the beginning of a file, and when it was written.
 fn read(path: &Path) -> io::Result<(String, SystemTime)> {
-    let (file, mut bytes) = (File::open(path)?, Vec::new());
+    let file = File::open(path)?;
+    let mut bytes = Vec::new();
     (&file).take(MAX_TEXT).read_to_end(&mut bytes)?;
     let text = String::from_utf8_lossy(&bytes).into_owned();
     Ok((text, file.metadata()?.modified()?))

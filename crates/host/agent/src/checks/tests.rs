@@ -225,7 +225,9 @@ async fn hanging_file_system_uses_one_thread() {
 
 #[test]
 fn step_of_the_clock_does_not_change_the_age_of_a_file() {
-    let (written, begin, minutes) = (SystemTime::now(), Instant::now(), Duration::from_mins);
+    let written = SystemTime::now();
+    let begin = Instant::now();
+    let minutes = Duration::from_mins;
     for stepped in [written + minutes(600), written - minutes(600)] {
         let check = FileCheck::new("stamp".into(), minutes(10));
         assert_eq!(check.judge(written, written + minutes(1), begin), Ok(()));
@@ -237,7 +239,8 @@ fn step_of_the_clock_does_not_change_the_age_of_a_file() {
 
 #[test]
 fn step_of_the_clock_makes_no_pid_file_stale() {
-    let (boot, days) = (SystemTime::now(), Duration::from_hours(72));
+    let boot = SystemTime::now();
+    let days = Duration::from_hours(72);
     let began = Duration::from_secs(20);
     let is_reused = |written, boots| pid_file::is_reused(written, began, boots);
     assert!(!is_reused(boot + began, [Some(boot); 2]));

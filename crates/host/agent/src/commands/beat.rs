@@ -195,8 +195,8 @@ impl BeatArgs {
             let (host, job) = job.split_once('/').unwrap_or((&host, job));
             return job::report(&self, job, host, key).await;
         }
-        let (service, session) =
-            (self.service.as_deref().unwrap_or_default(), self.session_timeout.unwrap_or_default());
+        let service = self.service.as_deref().unwrap_or_default();
+        let session = self.session_timeout.unwrap_or_default();
         let sequence = BeatSequence::new(&host, service, session, self.ack, random::epoch()?);
         let names = self.to.iter().map(|name| &*name.text);
         let textfile = self.textfile.as_ref().map(|path| Textfile::new(path, service, names));

@@ -33,7 +33,9 @@ impl Arrivals {
         match self.0.iter_mut().find(|sender| sender.id == id) {
             Some(sender) if ping.seq > sender.last => {
                 sender.window = sender.window.unbounded_shl(ping.seq - sender.last) | 1;
-                (sender.last, sender.zone, sender.heard) = (ping.seq, zone, heard);
+                sender.last = ping.seq;
+                sender.zone = zone;
+                sender.heard = heard;
             }
             None if !is_full => {
                 self.0.push(Sender { id, zone, first: ping.seq, last: ping.seq, window: 1, heard })

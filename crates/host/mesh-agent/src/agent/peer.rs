@@ -107,11 +107,13 @@ impl Peer {
         while let Some(flight) = self.in_flight.pop_front_if(is_over) {
             let of_port = &mut self.streak_by_port[flight.port];
             if flight.delay.is_some() {
-                (self.streak, *of_port) = (0, 0);
-                (self.has_answered, self.silent_since) = (true, Some(flight.sent));
+                self.streak = 0;
+                *of_port = 0;
+                self.has_answered = true;
+                self.silent_since = Some(flight.sent);
             } else {
-                (self.streak, *of_port) =
-                    (self.streak.saturating_add(1), of_port.saturating_add(1));
+                self.streak = self.streak.saturating_add(1);
+                *of_port = of_port.saturating_add(1);
             }
             self.recent.push_back(flight);
         }

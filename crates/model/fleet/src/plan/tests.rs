@@ -129,7 +129,8 @@ fn changing_fleet_does_not_use_up_numbers() {
                 assert!(before.get(&who).is_none_or(|&known| known == number), "{who:?} moved");
             }
         }
-        let (groups, classes) = (current.groups.len(), current.classes.len());
+        let groups = current.groups.len();
+        let classes = current.classes.len();
         assert!(groups <= 3 * GROUPS as usize, "{groups} groups");
         assert!(classes <= 3 * GROUPS as usize, "{classes} classes");
     }

@@ -115,7 +115,8 @@ fn namesakes(services: &[&str], addresses: [u8; 2]) -> Fleet {
     fleet.groups = ["prod", "staging"].map(Group::named).into();
     fleet.classes.push(Class { group: 1, ..fleet.classes[0].clone() });
     for (class, target) in (0..).zip(fleet.targets.iter_mut().flatten()) {
-        (target.class, target.origin) = (ClassIndex(class), Origin::Listed);
+        target.class = ClassIndex(class);
+        target.origin = Origin::Listed;
     }
     fleet
 }

@@ -175,8 +175,11 @@ impl Domains {
         mut cohorts: HashMap<Box<[Domain]>, usize>,
         gateway: Gateway<'_>,
     ) {
-        let (fleet, mut of_subnet) = (self.fleet.clone(), HashMap::new());
-        let (mut previous, mut cohort, mut host_domains) = (None, 0, Vec::new());
+        let fleet = self.fleet.clone();
+        let mut of_subnet = HashMap::new();
+        let mut previous = None;
+        let mut cohort = 0;
+        let mut host_domains = Vec::new();
         for (host, target) in hosts.filter_map(|host| Some((host, fleet.target(host)?))) {
             let ip = target.address.map(|at| at.ip());
             let subnet = ip.map(|ip| (network(ip, 0), gateway((ip, fleet.class_of(target)))));
@@ -217,7 +220,8 @@ impl Domains {
 
     fn count(&mut self) {
         for domain in &mut self.all {
-            (domain.size, domain.overlaps) = (0, OnceLock::new());
+            domain.size = 0;
+            domain.overlaps = OnceLock::new();
         }
         self.hosts = 0;
         for cohort in &self.cohorts {
@@ -274,7 +278,8 @@ mod tests {
     #[test]
     fn patched_domains_equal_new_ones() {
         let gateway = |(ip, _): (IpAddr, &Class)| Some(network(ip, 1).addr());
-        let (mut known, mut patches) = (Domains::default(), 0);
+        let mut known = Domains::default();
+        let mut patches = 0;
         for fleet in fleets().take(400) {
             let new = Domains::new(&fleet, gateway);
             let patched = known.patched(&fleet, &gateway);

@@ -17,7 +17,8 @@ fn sentence(cause: &str, tally: &str, sizes: &[u32]) -> String {
     }));
     for &affected in sizes {
         incident.timeline.push(Milestone { time: 0, affected });
-        (incident.affected, incident.peak) = (affected, incident.peak.max(affected));
+        incident.affected = affected;
+        incident.peak = incident.peak.max(affected);
     }
     incident.eased = (2 * incident.affected <= incident.peak).then_some(60_000);
     incident.recovered = incident.eased.filter(|_| incident.affected == 0);

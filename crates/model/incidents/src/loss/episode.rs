@@ -46,8 +46,8 @@ pub fn age_of(edge: Edge, histories: &[u64], interval: Duration) -> Option<Durat
     let gains: Vec<_> = (0..=lost.len()).map(gain).collect();
     let best = gains.iter().copied().fold(0.0, f64::max);
     let is_plausible = |&gain: &f64| gain > best - PLAUSIBLE;
-    let (latest, earliest) =
-        (gains.iter().position(is_plausible)?, gains.iter().rposition(is_plausible)?);
+    let latest = gains.iter().position(is_plausible)?;
+    let earliest = gains.iter().rposition(is_plausible)?;
     let likeliest = gains.iter().position(|&gain| gain >= best)?;
     let error = interval * ((likeliest - latest).max(earliest - likeliest) as u32 + 1);
     let is_clear = best > 2.0 * PLAUSIBLE && latest > 0 && earliest < lost.len();
@@ -107,7 +107,8 @@ pub fn episode_rate(histories: &[u64]) -> Option<f64> {
     for count in &mut all {
         *count = cap.min(*count);
     }
-    let (lost, hosts) = (&all[..ages as usize], histories.len() as u32);
+    let lost = &all[..ages as usize];
+    let hosts = histories.len() as u32;
     if let Some(rate) = rate_since_rise(lost, histories.len()) {
         return Some(rate);
     }

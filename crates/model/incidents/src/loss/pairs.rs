@@ -60,7 +60,8 @@ pub fn narrow(
         pings.get(host).map_or(0, |misses| (misses & ((1 << RECENT) - 1)).count_ones())
     };
     let losing: Vec<_> = hosts.iter().copied().filter(|host| lost(host) > 0).collect();
-    let (all_losing, all) = (losing.len() as u32, hosts.len() as u32);
+    let all_losing = losing.len() as u32;
+    let all = hosts.len() as u32;
     let uniform = likelihood(all_losing, all);
     if -uniform < MIN_CONTRAST {
         return;

@@ -75,7 +75,8 @@ pub fn lossiest(
     site_label: Option<&str>,
     is_known: bool,
 ) -> BTreeMap<Domain, Vec<TargetIndex>> {
-    let (mut whole, mut sums) = (Sum::default(), BTreeMap::<_, Sum>::new());
+    let mut whole = Sum::default();
+    let mut sums = BTreeMap::<_, Sum>::new();
     for same in hosts.chunk_by(|&one, &next| domains.cohort(one) == domains.cohort(next)) {
         let mut sum = Sum::default();
         for host in same {

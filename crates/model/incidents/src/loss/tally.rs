@@ -107,7 +107,8 @@ impl Tally {
     /// Returns whether the loss in a span is not that of a few bad hosts, which have incidents of
     /// their own.
     fn is_spread(&self, at: usize, lost: u32, rate: f64) -> bool {
-        let (hosts, losing) = (f64::from(self.hosts), self.losing[at]);
+        let hosts = f64::from(self.hosts);
+        let losing = self.losing[at];
         let expected = hosts * (1.0 - (1.0 - rate).powi(SPANS[at] as i32));
         let sharing = f64::from(lost).powi(2) / f64::from(self.squares[at].max(1));
         let leeway = if self.is_known { 1.5 } else { 1.0 };
@@ -128,7 +129,8 @@ impl Tally {
             if rate <= threshold || !self.is_spread(at, lost, rate) {
                 return None;
             }
-            let (hosts, pings) = (f64::from(self.hosts), self.hosts * (span - BLIP) as u32);
+            let hosts = f64::from(self.hosts);
+            let pings = self.hosts * (span - BLIP) as u32;
             // By chance, one rack has more of its hosts on a bad path than the next.
             let of_hosts = f64::from(self.squares[at]) / hosts - (f64::from(lost) / hosts).powi(2);
             let of_pings = rate * (1.0 - rate) / f64::from(pings);
@@ -146,7 +148,8 @@ impl Tally {
 
     /// Returns its loss above the full threshold, unless only the older pings show that.
     pub fn ongoing(&self, domain: Domain) -> Option<Candidate> {
-        let (span, threshold) = (SPANS[1], self.full_threshold);
+        let span = SPANS[1];
+        let threshold = self.full_threshold;
         self.candidate(domain, threshold, threshold / 3.0)
             .filter(|_| self.rate(self.lost[..span].iter().sum(), span) > threshold)
     }
@@ -190,7 +193,8 @@ impl Tally {
 
     /// Returns the recent loss for its trend, if that is spread over its hosts.
     pub fn sample(&self) -> Option<Sample> {
-        let (at, rate) = (SPANS.len() - 1, self.recent_rate());
+        let at = SPANS.len() - 1;
+        let rate = self.recent_rate();
         let interval =
             Duration::try_from_secs_f64(f64::from(self.losing[at]) / self.ping_rate).ok()?;
         self.is_spread(at, self.lost[..SPANS[at]].iter().sum(), rate)
@@ -199,7 +203,8 @@ impl Tally {
 
     /// Returns the loss of its trend, if that is too high and the recent pings continue it.
     pub fn steady(&self, domain: Domain, trend: &Trend, threshold: f64) -> Option<Candidate> {
-        let (rate, recent) = (trend.rate(), self.recent_rate());
+        let rate = trend.rate();
+        let recent = self.recent_rate();
         let is_high = if self.is_known {
             rate > threshold / 2.0 && recent > 0.0
         } else {
@@ -236,7 +241,8 @@ impl Tallies {
                 hosts[domain] += 1;
             }
         }
-        let (mut all, mut positions) = (Vec::new(), vec![usize::MAX; hosts.len()]);
+        let mut all = Vec::new();
+        let mut positions = vec![usize::MAX; hosts.len()];
         for domain in domains.numbers().filter(|&domain| hosts[domain] >= MIN_HOSTS) {
             positions[domain] = all.len();
             all.push((domain, Tally::new(domains.all[domain].size, threshold)));

@@ -72,7 +72,8 @@ impl Trends {
 
     /// Takes the samples that are due. Domains that are not listed have no loss.
     pub fn sample<'a>(&mut self, samples: impl IntoIterator<Item = (&'a IncidentScope, Sample)>) {
-        let (now, noticeable) = (self.now, self.noticeable);
+        let now = self.now;
+        let noticeable = self.noticeable;
         for (scope, sample) in samples {
             if sample.rate > noticeable && !self.by_scope.contains_key(scope) {
                 self.by_scope.insert(scope.clone(), Trend::default());

@@ -49,7 +49,9 @@ impl Journal {
 
     /// Writes what has changed since the last write.
     pub fn append(self, state: &RegisterState, out: &mut dyn Write) -> io::Result<Self> {
-        let (old, new, mut records) = (&*self.fleet, &*state.fleet, self.records);
+        let old = &*self.fleet;
+        let new = &*state.fleet;
+        let mut records = self.records;
         let mut write = |key: u64, marks: Marks, left: u32| {
             records += 1;
             for word in [key, marks.exact, marks.endpoint, marks.name, marks.address] {
@@ -85,7 +87,8 @@ impl Register {
     pub fn parse(file: &[u8]) -> Option<Self> {
         let (records, _) = file.strip_prefix(HEADER)?.as_chunks::<RECORD_SIZE>();
         let entry = |record: &[u8; RECORD_SIZE]| {
-            let (words, [.., a, b, c, d]) = (record.as_chunks::<8>().0, *record);
+            let words = record.as_chunks::<8>().0;
+            let [.., a, b, c, d] = *record;
             let [key, exact, endpoint, name, address] =
                 std::array::from_fn(|at| u64::from_le_bytes(words[at]));
             Entry {

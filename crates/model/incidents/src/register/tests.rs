@@ -27,8 +27,8 @@ fn removed(fleet: &Fleet) -> Register {
 }
 
 fn recognise(register: &mut Register, fleet: &Fleet, seconds: u64) -> Vec<Match> {
-    let (mut all, clock) =
-        (fleet.iter().map(|(host, _)| host).collect(), LEFT + Duration::from_secs(seconds));
+    let mut all = fleet.iter().map(|(host, _)| host).collect();
+    let clock = LEFT + Duration::from_secs(seconds);
     register.expire(clock, |_| false);
     register.recognise(fleet, &mut all, clock)
 }
@@ -99,7 +99,8 @@ fn journal_writes_each_change_once_and_survives_a_torn_record() {
     };
     let mut file = Vec::new();
     let journal = Journal::snapshot(&state, &mut file).unwrap();
-    (state.fleet, state.unlisted) = (fleet("web", &[a]), removed(&fleet("web", &[b])));
+    state.fleet = fleet("web", &[a]);
+    state.unlisted = removed(&fleet("web", &[b]));
     state.clock += Duration::from_secs(5);
     let journal = journal.append(&state, &mut file).unwrap();
     let size = file.len();
@@ -118,7 +119,9 @@ fn one_target_for_several_inherits_the_outage() {
     let old = fleet("db", &["@192.0.2.1:9999", "@192.0.2.1:80", "@192.0.2.1:7"]);
     let mut register = removed(&old);
     let entries = Arc::make_mut(&mut register.0);
-    (entries[0].has_answered, entries[0].is_down, entries[2].is_down) = (false, true, true);
+    entries[0].has_answered = false;
+    entries[0].is_down = true;
+    entries[2].is_down = true;
     let found = recognise(&mut register, &fleet("db", &["@192.0.2.1:22"]), 0);
     assert_eq!(old.find_key(found[0].former_key), Some(TargetIndex(2)));
 }

@@ -71,7 +71,8 @@ impl VirtualFleet {
     }
 
     pub fn set_fleet(&mut self, fleet: &Arc<Fleet>) {
-        (self.fleet, self.domains) = (fleet.clone(), OnceLock::new());
+        self.fleet = fleet.clone();
+        self.domains = OnceLock::new();
         self.faults.retain(|&host, _| fleet.target(host).is_some());
         self.maintenance.retain(|&host, _| fleet.target(host).is_some());
         for faults in self.future.values_mut() {
@@ -128,7 +129,8 @@ impl VirtualFleet {
     }
 
     pub fn advance(&mut self, time: u64) {
-        (self.time, self.reloaded) = (time, None);
+        self.time = time;
+        self.reloaded = None;
         self.changed.clear();
         for (host, fault) in take_due(&mut self.future, time) {
             self.faults.entry(host).or_default().push(fault);

@@ -75,7 +75,8 @@ impl History {
             self.fleet.tick();
             self.step();
             self.checker.resolve_after = self.settings.resolve_after.as_secs();
-            let (now, hosts) = (self.fleet.now, &self.fleet.hosts);
+            let now = self.fleet.now;
+            let hosts = &self.fleet.hosts;
             (self.checker.check(now, hosts, &self.firing))
                 .map_err(|fault| format!("{fault} at {now}"))?;
             if self.random.random_bool(rate) {
@@ -90,14 +91,16 @@ impl History {
     /// In a cluster, the last monitor keeps its storage and its connection.
     fn disturb_monitors(&mut self) {
         let count = self.monitors.len();
-        let (number, event) = (self.random.random_range(0..count), self.random.random_range(0..8));
+        let number = self.random.random_range(0..count);
+        let event = self.random.random_range(0..8);
         println!("{}: event {event} of monitor {number}", self.fleet.now);
         self.checker.note_restart();
         // The last monitor sends this to one that connects.
         self.fleet.unannounced = self.monitors[count - 1].paging().waiting().collect();
         match event {
             0 if count == 1 => {
-                (self.monitors[0], self.checker) = (tracker(None, &[]), Checker::default());
+                self.monitors[0] = tracker(None, &[]);
+                self.checker = Checker::default();
                 self.firing.clear();
                 self.fleet.forget();
             }
@@ -145,8 +148,8 @@ impl History {
                 super::release::assert_words_give_the_facts(&opened.headline);
             }
             for incident in changes.opened.iter().chain(&changes.ended) {
-                let (Headline { id, rule, ended, .. }, page) =
-                    (&incident.headline, self.page(incident));
+                let Headline { id, rule, ended, .. } = &incident.headline;
+                let page = self.page(incident);
                 println!("{now}: monitor {number}: {id} {rule:?} {ended:?} {page:?}");
                 // As in the shipped rules, one monitor opens an alert, and one ends it.
                 if ended.is_some() {

@@ -72,7 +72,8 @@ fn before_deletion(group: &str) -> (Trial, [Arc<Fleet>; 2]) {
     let fleet = changed(&with_ldap(web(0..30)), |fleet| {
         fleet.groups[1].name = group.into();
     });
-    let (mut trial, empty) = (Trial::new(&fleet), without(&fleet, web(0..30)));
+    let mut trial = Trial::new(&fleet);
+    let empty = without(&fleet, web(0..30));
     let deleted = changed(&empty, |fleet| fleet.groups[1].gone = true);
     trial.kill(web(0..2), MINUTE);
     trial.run_until(2 * MINUTE);
@@ -105,7 +106,8 @@ fn deleted_group_ends_the_page_for_its_removed_hosts() {
 
 #[test]
 fn group_is_scaled_to_zero_only_if_its_hosts_left_healthy_and_it_has_no_minimum() {
-    let (fixed, emptied) = (with_ldap(0..30), 60 * MINUTE);
+    let fixed = with_ldap(0..30);
+    let emptied = 60 * MINUTE;
     for (fleet, failing_host_left, expected) in [
         (&fixed, None, true),
         (&fixed, Some(emptied - 10 * MINUTE), true),
@@ -182,7 +184,8 @@ fn small_shared_outage_waits_but_half_of_a_rack_does_not() {
 
 #[test]
 fn stale_inventory_notifies_of_growth_twice_an_hour() {
-    let (whole, new) = (with_ldap([]), [100, 700, 1_300]);
+    let whole = with_ldap([]);
+    let new = [100, 700, 1_300];
     let mut trial = Trial::new(&without(&whole, new));
     for (listed, minute) in [(1, 10), (2, 20), (3, 25)] {
         trial.run_until(minute * MINUTE).replay.set_fleet(&without(&whole, new[listed..].to_vec()));

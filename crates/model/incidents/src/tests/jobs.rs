@@ -122,12 +122,15 @@ fn job_has_one_incident_until_it_is_well() {
 
 #[test]
 fn monitors_that_both_opened_an_incident_keep_the_first() {
-    let (mut one, mut other, fault) = (tracker(), tracker(), Some(("failed", false)));
+    let mut one = tracker();
+    let mut other = tracker();
+    let fault = Some(("failed", false));
     for second in 1..10 {
         step(&mut one, second, Role::Leader, fault, &[]);
         step(&mut other, second, Role::Follower, fault.filter(|_| second > 4), &[]);
     }
-    let (first, second) = (one.open(), other.open());
+    let first = one.open();
+    let second = other.open();
     assert_ne!(first, second);
     assert_eq!(step(&mut one, 10, Role::Leader, fault, &second), first);
     assert_eq!(step(&mut other, 10, Role::Follower, fault, &first), first);
@@ -136,14 +139,16 @@ fn monitors_that_both_opened_an_incident_keep_the_first() {
 #[test]
 fn earlier_twin_of_a_follower_yields_unless_an_older_release_would_keep_it() {
     for has_older_peer in [false, true] {
-        let (mut leader, mut follower) = (tracker(), tracker());
+        let mut leader = tracker();
+        let mut follower = tracker();
         let jobs = Jobs { fleet: Arc::default(), failing: dumps(1), has_older_peer };
         for second in 1..25 {
             step_in(&mut follower, second, Role::Follower, &jobs, &[]);
             let failing = dumps((second > 12).into());
             step_with(&mut leader, second, Role::Leader, failing, &[]);
         }
-        let (earlier, later) = (follower.open(), leader.open());
+        let earlier = follower.open();
+        let later = leader.open();
         assert!(earlier[0].headline.opened < later[0].headline.opened);
         let kept = step_in(&mut follower, 25, Role::Follower, &jobs, &later);
         assert_eq!(kept, if has_older_peer { earlier } else { later });
@@ -152,7 +157,9 @@ fn earlier_twin_of_a_follower_yields_unless_an_older_release_would_keep_it() {
 
 #[test]
 fn resumed_follower_adopts_the_incident_that_opened_during_its_pause() {
-    let (mut leader, mut follower, fault) = (tracker(), tracker(), Some(("failed", false)));
+    let mut leader = tracker();
+    let mut follower = tracker();
+    let fault = Some(("failed", false));
     for second in 1..=10 {
         let fault = fault.filter(|_| second == 10);
         step(&mut leader, second, Role::Leader, fault, &[]);
@@ -200,7 +207,8 @@ fn dumps(count: u64) -> Vec<Finding> {
 
 #[test]
 fn job_that_fails_on_many_hosts_is_one_incident_on_all_monitors() {
-    let (mut leader, mut follower) = (tracker(), tracker());
+    let mut leader = tracker();
+    let mut follower = tracker();
     for second in 1..600_u64 {
         let failing = dumps((second * 4).saturating_sub(40).min(20));
         let open = step_with(&mut leader, second, Role::Leader, failing.clone(), &follower.open());
@@ -285,7 +293,8 @@ fn certificate_has_an_incident_for_each_severity_that_it_reaches() {
 
 #[test]
 fn follower_with_a_late_clock_adopts_the_critical_incident_of_a_certificate_when_it_is_due() {
-    let (mut leader, mut follower) = (tracker(), tracker());
+    let mut leader = tracker();
+    let mut follower = tracker();
     let severity = |is_due| {
         if is_due { Severity::Critical } else { Severity::Warning }
     };

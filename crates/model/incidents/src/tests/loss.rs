@@ -253,9 +253,11 @@ fn seeds_that_blame_the_neighbour(pings: u64) -> Vec<u64> {
     let neighbour = TargetIndex(RACK);
     let excluded: Vec<_> = (RACK + 1..2 * ROW * RACK).map(TargetIndex).collect();
     let is_blamed = |&seed: &u64| {
-        let (mut random, mut finder) = (SmallRng::seed_from_u64(seed), LossFinder::default());
+        let mut random = SmallRng::seed_from_u64(seed);
+        let mut finder = LossFinder::default();
         let mut hosts: Vec<_> = rack(0).map(|host| (TargetIndex(host), 0)).collect();
-        let (mut is_known, mut was_found) = (false, false);
+        let mut is_known = false;
+        let mut was_found = false;
         let is_blamed = (0..40).any(|_| {
             for (_, pings) in &mut hosts {
                 *pings = *pings << 1 | u64::from(random.random_bool(0.3));

@@ -252,10 +252,12 @@ fn each_dead_host_says_whether_it_has_paged() {
         world.kill([host]);
         world.run(MINUTE);
     }
-    let (fleet, index) = (&world.hosts.fleet, world.monitors[0].tracker.paging());
+    let fleet = &world.hosts.fleet;
+    let index = world.monitors[0].tracker.paging();
     let [up, paged, waiting] =
         [6, 5, 305].map(|host| index.get(fleet.key_of(fleet.target(TargetIndex(host)).unwrap())));
-    let (paged, waiting) = (paged.unwrap(), waiting.unwrap());
+    let paged = paged.unwrap();
+    let waiting = waiting.unwrap();
     assert_eq!((up, paged.state), (None, PagingState::Paged));
     assert_eq!(paged.incident.unwrap().headline, world.pages[0].headline);
     assert_eq!(

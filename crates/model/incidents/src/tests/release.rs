@@ -90,8 +90,10 @@ fn passed_on_by_older_release(headline: &Headline) -> Headline {
 /// Asserts that the words of a headline say all that code reads from its facts.
 pub fn assert_words_give_the_facts(headline: &Headline) {
     let mut expected = headline.clone();
-    (expected.facts.explanation, expected.facts.tally) = (None, None);
-    (expected.facts.kind, expected.facts.ambiguous) = (None, false);
+    expected.facts.explanation = None;
+    expected.facts.tally = None;
+    expected.facts.kind = None;
+    expected.facts.ambiguous = false;
     assert_eq!(passed_on_by_older_release(headline), expected);
 }
 
@@ -107,7 +109,8 @@ fn unusual_delay_is_recognised() {
 #[test]
 fn words_are_read_only_if_the_facts_are_missing() {
     let mut page = headline(IncidentKind::Down);
-    (page.scope, page.rule) = (IncidentScope::label("group", "web"), crate::Rule::NoneUp);
+    page.scope = IncidentScope::label("group", "web");
+    page.rule = crate::Rule::NoneUp;
     page.cause = "no host is listed (all left healthy; set min_up: 0 if that is normal)".into();
     page.facts.lack = Some(crate::Lack::NoneWorking);
     assert_eq!(serde_json::from_value::<Headline>(json!(page)).unwrap(), page);

@@ -52,8 +52,8 @@ fn rules_hold_in_random_histories() {
         world.settings.resolve_after = Duration::from_mins(1);
         world.settings.max_open = if seed % 5 == 0 { 4 } else { 100 };
         for _ in 0..30 {
-            let (host, number) =
-                (random.random_range(0..HOSTS), random.random_range(0..HOSTS / RACK));
+            let host = random.random_range(0..HOSTS);
+            let number = random.random_range(0..HOSTS / RACK);
             let row = (number / ROW * ROW..(number / ROW + 1) * ROW).flat_map(rack);
             match random.random_range(0..12) {
                 0 | 1 => world.kill([host]),

@@ -152,7 +152,8 @@ fn switch_with_a_single_host_is_one_incident() {
 fn small_page_covers_late_verdicts_only_behind_a_parent_that_has_just_died() {
     let behind = |first| (first..3_000).step_by(28);
     let fleet = changed(&fleet(3_000, false), |fleet| {
-        let (group, target) = ("all".into(), "0".into());
+        let group = "all".into();
+        let target = "0".into();
         fleet
             .classes
             .push(Class { parents: [TargetId { group, target }].into(), ..Class::default() });

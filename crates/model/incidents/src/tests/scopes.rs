@@ -50,12 +50,14 @@ const FAULTS: [(&str, Fault); 8] = [
         (percent_of(rack(number), 40, random), vec![format!("rack={number}")])
     }),
     ("80 % of one kernel in one site", |fleet, random| {
-        let (kernel, number) = (random.random_range(0..4), random.random_range(0..4));
+        let kernel = random.random_range(0..4);
+        let number = random.random_range(0..4);
         let hosts = site(number).filter(|&host| has_label(fleet, host, "kernel", kernel));
         (percent_of(hosts, 80, random), vec![format!("kernel={kernel},site={number}")])
     }),
     ("a rack and 30 % of a role", |fleet, random| {
-        let (role, number) = (random.random_range(0..8), random.random_range(0..RACKS));
+        let role = random.random_range(0..8);
+        let number = random.random_range(0..RACKS);
         let mut hosts =
             percent_of((0..HOSTS).filter(|&host| has_label(fleet, host, "role", role)), 30, random);
         hosts.extend(rack(number));

@@ -23,7 +23,8 @@ fn rounds(
     loss: impl Fn(usize, u32) -> f64,
 ) -> impl Iterator<Item = Option<Vec<u64>>> {
     let domains = Domains::new(&fleet(30 * RACK, false), |_| None);
-    let (mut random, mut finder) = (SmallRng::seed_from_u64(seed), LossFinder::default());
+    let mut random = SmallRng::seed_from_u64(seed);
+    let mut finder = LossFinder::default();
     let mut hosts: Vec<_> = rack(0).map(|host| (TargetIndex(host), 0)).collect();
     (0..).map(move |round| {
         for (host, pings) in &mut hosts {

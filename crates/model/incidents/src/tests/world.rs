@@ -398,7 +398,8 @@ impl World {
     }
 
     fn check(&mut self, number: usize) {
-        let (time, is_alone) = (self.hosts.time, self.monitors.len() == 1);
+        let time = self.hosts.time;
+        let is_alone = self.monitors.len() == 1;
         let monitor = &mut self.monitors[number];
         let mut incidents_of: BTreeMap<u32, Vec<IncidentKind>> = BTreeMap::new();
         for (incident, members) in monitor.tracker.members() {
@@ -420,7 +421,8 @@ impl World {
         let limit = backoff + INTERVAL + if is_alone { 1_500 } else { 3_500 };
         for (host, &(kind, since)) in &self.symptoms {
             // Rule 1 does not hold for the hosts of elastic groups.
-            let (fleet, index) = (&self.hosts.fleet, self.hosts.index(*host));
+            let fleet = &self.hosts.fleet;
+            let index = self.hosts.index(*host);
             if fleet.target(index).is_some_and(|target| fleet.group_of(target).min_up.is_some()) {
                 continue;
             }

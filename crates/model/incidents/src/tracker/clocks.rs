@@ -170,7 +170,8 @@ impl Clocks {
 
         if had_only_paged_services {
             // Whatever follows is dated by itself.
-            (state.symptom, state.failed) = (None, None);
+            state.symptom = None;
+            state.failed = None;
         }
         state.condition = condition;
         state.update(step, host, class, clock);
@@ -214,7 +215,8 @@ impl Clocks {
     /// Notes that an incident now counts these hosts. Returns those that it leaves with a dead
     /// service without a page.
     pub fn note_joined(&mut self, open: &OpenIncident, hosts: &[TargetIndex]) -> Vec<TargetIndex> {
-        let (headline, mut owed) = (open.headline(), Vec::new());
+        let headline = open.headline();
+        let mut owed = Vec::new();
         let is_ticket = headline.kind == IncidentKind::Down && headline.pattern.ticket().is_some();
         for &host in hosts {
             let Some(state) = self.all.get_mut(host) else {

@@ -83,8 +83,8 @@ impl Due {
         for host in returned {
             self.waiting.hosts.remove(host);
         }
-        let (census, topology) =
-            (std::mem::take(&mut self.census), &known.inventory.settings.topology);
+        let census = std::mem::take(&mut self.census);
+        let topology = &known.inventory.settings.topology;
         let patched = change
             .changed
             .as_ref()
@@ -142,7 +142,8 @@ impl Due {
         claim: Option<(Claim, Pattern)>,
         clock: Clock,
     ) {
-        let (fleet, state) = (known.fleet, known.clocks.get(host));
+        let fleet = known.fleet;
+        let state = known.clocks.get(host);
         let claim = claim.filter(|claim| {
             claim.0 != Claim::Explains || known.clocks.unannounced_services(host).next().is_none()
         });
@@ -167,7 +168,8 @@ impl Due {
                 _ => self.groups.elastic.excuses(known, host),
             };
             if is_excused {
-                (candidate.need, candidate.shared) = (Need::Elastic, None);
+                candidate.need = Need::Elastic;
+                candidate.shared = None;
             }
         }
 
@@ -202,7 +204,8 @@ impl Due {
         let state = known.clocks.get(host);
         let state = state.filter(|state| !state.history.is_new());
         if let Some(death) = state.and_then(|state| state.downtime().since()) {
-            let (group, audience) = (group_of(known.fleet, host), known.audience(host));
+            let group = group_of(known.fleet, host);
+            let audience = known.audience(host);
             self.deadlines.note_death((group, &audience), death, clock);
         }
     }

@@ -116,7 +116,8 @@ impl Inventory {
 
     /// Returns how the fleet has changed, if it or the settings have.
     pub fn compare(&self, step: &Step<'_>) -> Option<FleetChange> {
-        let (old, new) = (&self.fleet, step.view.fleet());
+        let old = &self.fleet;
+        let new = step.view.fleet();
         let has_same_settings = self.settings == *step.settings;
         (!Arc::ptr_eq(old, new) || !has_same_settings).then(|| FleetChange {
             old: old.clone(),
@@ -149,8 +150,10 @@ impl Inventory {
         unwell: &[Listing],
         clock: Clock,
     ) -> Returns {
-        let (fleet, owed) = (&change.new, self.dismiss(departures, clock));
-        (self.fleet, self.settings) = (fleet.clone(), step.settings.clone());
+        let fleet = &change.new;
+        let owed = self.dismiss(departures, clock);
+        self.fleet = fleet.clone();
+        self.settings = step.settings.clone();
         self.records.retain_groups(fleet);
         self.recount = Some(clock);
         self.unjudged
@@ -199,7 +202,8 @@ impl Inventory {
         found: &Match,
         clock: Clock,
     ) -> Option<(TargetIndex, History, ServiceClocks)> {
-        let (host, record) = (found.host, self.records.0.remove(&found.former_key));
+        let host = found.host;
+        let record = self.records.0.remove(&found.former_key);
         let boot = end_of_boot(&self.fleet, host, clock);
         let mut history = match &record {
             Some(record) => record.history,
@@ -241,7 +245,8 @@ impl Inventory {
 
     /// Notes the added hosts that the register lacks.
     fn enrol(&mut self, step: &Step<'_>, hosts: Vec<TargetIndex>, clock: Clock) {
-        let (fleet, is_first) = (step.view.fleet(), self.loading.is_none());
+        let fleet = step.view.fleet();
+        let is_first = self.loading.is_none();
         // The saved counters name the last fleet too, also that of a release without a register.
         let mut since_last_run = is_first.then(|| step.view.new_hosts()).flatten();
         if let Some(new) = &mut since_last_run {

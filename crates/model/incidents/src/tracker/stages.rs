@@ -187,7 +187,8 @@ impl Stages {
     }
 
     fn facts<'a>(&'a self, step: &'a Step<'a>) -> Facts<'a> {
-        let (Ledger { open, offers, .. }, times) = (&self.ledger, self.ledger.times());
+        let Ledger { open, offers, .. } = &self.ledger;
+        let times = self.ledger.times();
         Facts::new(step, times, self.known(), &self.due, open, offers)
     }
 
@@ -196,10 +197,12 @@ impl Stages {
         let Some(change) = self.inventory.compare(step) else {
             return Vec::new();
         };
-        let (removed, clock) = (change.removed(), self.ledger.clock);
+        let removed = change.removed();
+        let clock = self.ledger.clock;
         self.inventory.recount = Some(clock);
         self.count_removed(&[]);
-        let (known, census) = (KnownHosts::new(&self.inventory, &self.clocks), &self.due.census);
+        let known = KnownHosts::new(&self.inventory, &self.clocks);
+        let census = &self.due.census;
         self.due.groups.remember_recipients(known, census, &removed, clock);
         let now = (clock, step.time);
         let left =
@@ -222,7 +225,9 @@ impl Stages {
     /// Updates the removed hosts in the census, after these new hosts have come `up`. Returns
     /// whether they may have changed.
     fn count_removed(&mut self, up: &[TargetIndex]) -> bool {
-        let (inventory, due, clock) = (&mut self.inventory, &mut self.due, self.ledger.clock);
+        let inventory = &mut self.inventory;
+        let due = &mut self.due;
+        let clock = self.ledger.clock;
         if !inventory.needs_recount(up, clock) {
             return false;
         }
@@ -362,12 +367,14 @@ impl Stages {
 
     /// Gives a new or adopted incident its first members, and counts it as a page at `opened`.
     fn start(&mut self, step: &Step<'_>, at: usize, decision: &Decision, opened: Clock) {
-        let (headline, clock) = (self.ledger.open[at].headline(), self.ledger.clock);
+        let headline = self.ledger.open[at].headline();
+        let clock = self.ledger.clock;
         let background = evidence::background(&self.facts(step), headline, decision);
         self.join(step, at, &decision.hosts);
         let groups = decision.groups.iter().map(|group| (&*group.name, &group.recipient.labels));
         members::add_groups(&mut self.ledger, at, groups);
-        let (open, fleet) = (&mut self.ledger.open[at], step.view.fleet());
+        let open = &mut self.ledger.open[at];
+        let fleet = step.view.fleet();
         members::complete(open, fleet, decision, background, opened, clock);
         figures::note_probes(step, open, &decision.hosts);
         figures::note_crash_loop(step, open, &decision.hosts);
@@ -382,7 +389,8 @@ impl Stages {
     fn join(&mut self, step: &Step<'_>, at: usize, hosts: &[TargetIndex]) {
         let known = KnownHosts::new(&self.inventory, &self.clocks);
         members::join(&mut self.ledger, at, known, &self.due.waiting, hosts);
-        let (open, clock) = (&self.ledger.open[at], self.ledger.clock);
+        let open = &self.ledger.open[at];
+        let clock = self.ledger.clock;
         let owed = self.clocks.note_joined(open, hosts);
         let known = KnownHosts::new(&self.inventory, &self.clocks);
         self.due.note_joined(known, open.headline(), hosts, clock);

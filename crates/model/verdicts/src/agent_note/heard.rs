@@ -96,7 +96,8 @@ impl HeardNotes {
         beat: LastHeartbeat,
         senders: &Senders,
     ) -> Option<RestartNote> {
-        let (boot, time) = (message.boot, sender_time(message.time));
+        let boot = message.boot;
+        let time = sender_time(message.time);
         // A boot that has only announced a restart is known too, but began after the heartbeat.
         let latest = senders.latest(boot);
         let is_current = message.time <= at.since(beat.at) && !is_later(latest, time);
@@ -130,9 +131,11 @@ impl HeardNotes {
 
     /// `holds` says whether the known failure held when this part arrived.
     fn add_part(&mut self, epoch: u32, part: FailurePart, holds: bool) {
-        let (revision, count) = ((epoch, part.revision), usize::from(part.last) + 1);
+        let revision = (epoch, part.revision);
+        let count = usize::from(part.last) + 1;
         if (revision, count) != (self.revision, self.parts.len()) {
-            (self.revision, self.parts) = (revision, vec![None; count]);
+            self.revision = revision;
+            self.parts = vec![None; count];
         }
         let known = &mut self.parts[usize::from(part.index)];
         if known.replace(part.bytes) == Some(part.bytes) && holds {

@@ -32,7 +32,8 @@ struct Listener {
 
 impl Listener {
     fn beat(&mut self, boot: u32, second: u64) {
-        let (time, at) = (sender_time(second * SECOND), Moment(second * SECOND));
+        let time = sender_time(second * SECOND);
+        let at = Moment(second * SECOND);
         self.senders.remember(boot, time);
         self.beat = LastHeartbeat { boot, time, at };
         if self.notes.are_outdated(self.beat) {

@@ -49,7 +49,8 @@ impl<'a> PeriodCounter<'a> {
 
     /// Returns the availability within `period`.
     pub fn count(&self, period: &Range<u64>) -> Availability {
-        let (observed, unobserved) = (&self.coverage.observed, &self.coverage.unobserved);
+        let observed = &self.coverage.observed;
+        let unobserved = &self.coverage.unobserved;
         let in_maintenance = |time: &Range<u64>| {
             self.maintenance
                 .within(time.clone())
@@ -64,7 +65,9 @@ impl<'a> PeriodCounter<'a> {
             ..Availability::default()
         };
         // The current outage: its number, its length, and its longest stretch.
-        let (mut current, mut length, mut longest) = (0, 0, (0, 0));
+        let mut current = 0;
+        let mut length = 0;
+        let mut longest = (0, 0);
         for (time, condition) in self.near(period) {
             let mut time = overlap(time, period);
             if *condition == Condition::Absent {
@@ -77,12 +80,16 @@ impl<'a> PeriodCounter<'a> {
                 Condition::Unknown => counted.unknown += served,
                 Condition::Down { outage, cause } if served > 0 => {
                     if std::mem::replace(&mut current, outage) != outage {
-                        (counted.outages, length, longest) = (counted.outages + 1, 0, (0, cause));
+                        counted.outages = counted.outages + 1;
+                        length = 0;
+                        longest = (0, cause);
                     }
-                    (length, longest) = (length + served, longest.max((served, cause)));
+                    length = length + served;
+                    longest = longest.max((served, cause));
                     counted.down += served;
                     if length > counted.longest {
-                        (counted.longest, counted.cause) = (length, Some(longest.1));
+                        counted.longest = length;
+                        counted.cause = Some(longest.1);
                     }
                 }
                 Condition::Down { .. } | Condition::Absent => {}

@@ -173,7 +173,8 @@ fn time_before_configuration_does_not_count() {
 
 #[test]
 fn outage_goes_on_after_a_short_removal() {
-    let (dead, pending) = (Some(State::Dead), Some(State::Pending));
+    let dead = Some(State::Dead);
+    let pending = Some(State::Pending);
     let mut timeline = StateTimeline::default();
     for (at, from, to) in
         [(10, Some(State::Up), dead), (20, dead, None), (23, None, pending), (25, pending, dead)]
@@ -211,7 +212,8 @@ fn unreachable_host_is_down_at_its_removal_once_its_lapses_count() {
 #[test]
 fn pending_time_is_the_same_across_the_seam_of_two_copies() {
     let change = |at, from, to| StateChange { at, from: Some(from), to: Some(to), cause: 0 };
-    let (mut timeline, gaps) = (StateTimeline::default(), [0..1_000, 5_000..5_000]);
+    let mut timeline = StateTimeline::default();
+    let gaps = [0..1_000, 5_000..5_000];
     timeline.change(change(4_000, State::Up, State::Pending), &gaps[..1]);
     timeline.change(change(6_000, State::Pending, State::Dead), &gaps);
     timeline.end(State::Dead, 7_000, &gaps);

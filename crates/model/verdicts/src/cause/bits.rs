@@ -91,7 +91,8 @@ impl Cause {
     /// Decodes [`Cause::to_bits`]. `service(true)` must name a service whose beats arrive, and
     /// `service(false)` a silent one. Names of hosts cannot be restored.
     pub fn from_bits(bits: u64, service: impl FnOnce(bool) -> Arc<str>) -> Self {
-        let ((code, figure), mut service) = (split(bits), Some(service));
+        let (code, figure) = split(bits);
+        let mut service = Some(service);
         let mut service =
             |is_beating| (service.take()).map_or_else(Arc::default, |find| find(is_beating));
         // Only the failure of a probe can be unknown, and this cause is the nearest to it.

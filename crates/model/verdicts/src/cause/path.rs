@@ -74,7 +74,8 @@ impl From<&PathEnd> for PathFacts {
 
 impl From<&PathFacts> for PathEnd {
     fn from(path: &PathFacts) -> Self {
-        let (router, hop) = (path.router, path.hop.unwrap_or_default());
+        let router = path.router;
+        let hop = path.hop.unwrap_or_default();
         match path.outcome {
             PathOutcome::NoRouter => Self::Start(router),
             PathOutcome::Silence => Self::After { router, hop, before: path.hops.zip(path.next) },

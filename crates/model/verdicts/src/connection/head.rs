@@ -91,7 +91,8 @@ impl HeadReader {
     fn end_line(&mut self) {
         let line = percent_encoded(&self.line);
         if let Some((name, value)) = line.split_once(':') {
-            let (head, value) = (&mut self.head, value.trim());
+            let head = &mut self.head;
+            let value = value.trim();
             if name.eq_ignore_ascii_case("location") && !value.is_empty() {
                 head.location = Some(value.to_owned());
             } else if name.eq_ignore_ascii_case("transfer-encoding")

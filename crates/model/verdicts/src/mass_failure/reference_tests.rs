@@ -34,7 +34,9 @@ fn count<'a>(
     since: Moment,
     weight: u32,
 ) -> (u32, u32, bool) {
-    let (mut answering, mut stopped, mut threshold) = (0, 0, 0);
+    let mut answering = 0;
+    let mut stopped = 0;
+    let mut threshold = 0;
     for host in hosts {
         let first = Step::of(since.saturating_sub(host.at.policy.window));
         answering += u32::from(host.reach == Reach::Answers);
@@ -99,7 +101,8 @@ proptest! {
     ) {
         let rack = |&at| [Host { at, reach: Reach::Answers, stopped: None }; 12];
         let mut hosts: Vec<_> = racks.iter().flat_map(rack).collect();
-        let (mut failures, mut expected) = (MassFailures::default(), Vec::new());
+        let mut failures = MassFailures::default();
+        let mut expected = Vec::new();
         for (turn, (kind, first, length, to, jitter, has_died)) in (0..).zip(steps) {
             // The time also goes back.
             let now = Moment(turn * 2 * SECOND + jitter);
@@ -146,7 +149,9 @@ proptest! {
 
 /// Returns the work for each group, if a quarter of the groups die and recover host by host.
 fn work_per_group(groups: u32) -> u64 {
-    let (mut failures, now, before) = (MassFailures::default(), Moment(SECOND), WORK.get());
+    let mut failures = MassFailures::default();
+    let now = Moment(SECOND);
+    let before = WORK.get();
     let hosts =
         |groups| (0..groups * 10).map(|host| (TargetIndex(host), location(2, host / 10, 0)));
     failures.recount(hosts(groups).map(|(host, at)| (host, at, Reach::Answers)));

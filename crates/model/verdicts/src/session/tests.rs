@@ -39,7 +39,8 @@ fn missing_beats_are_critical_then_dead_until_the_next_beat() {
 #[test]
 fn healthy_service_is_checked_once_per_beat() {
     let limits = POLICY.limits(0);
-    let (mut now, mut looks) = (0, 0);
+    let mut now = 0;
+    let mut looks = 0;
     while now < 100 * SECOND {
         // A beat comes every 5 s.
         let age = now % (5 * SECOND);
@@ -221,7 +222,9 @@ proptest! {
     ) {
         let limits = POLICY.limits(0);
         let mut past = PastSession::default();
-        let (mut state, mut now, mut look) = (State::Pending, 0, Some(0));
+        let mut state = State::Pending;
+        let mut now = 0;
+        let mut look = Some(0);
         for (gap, outage) in steps {
             let next = now + gap;
             loop {
@@ -249,7 +252,8 @@ proptest! {
                 let (after, again) = judge(state, silence, limits);
                 prop_assert_eq!(after, past.look(now, limits), "at {}: {:?}", now, past);
                 prop_assert!(again.is_none_or(|again| again > 0));
-                (state, look) = (after, again.map(|again| now + again));
+                state = after;
+                look = again.map(|again| now + again);
                 if at.is_none() {
                     break;
                 }
@@ -262,7 +266,10 @@ proptest! {
     #[test]
     fn service_is_dead_exactly_after_the_timeout(gaps in proptest::collection::vec(1..20 * SECOND, 1..40)) {
         let limits = POLICY.limits(0);
-        let (mut state, mut now, mut beat, mut look) = (State::Pending, 0, None, Some(limits.timeout));
+        let mut state = State::Pending;
+        let mut now = 0;
+        let mut beat = None;
+        let mut look = Some(limits.timeout);
         let since = |now: u64, beat: Option<u64>| silence(beat.map(|at| now - at), now - beat.unwrap_or(0));
         for gap in gaps {
             let next = now + gap;
@@ -273,13 +280,15 @@ proptest! {
                 prop_assert_eq!(after == State::Dead, silent >= limits.timeout);
                 prop_assert_eq!(after == State::Critical, beat.is_some() && silent >= limits.overdue && silent < limits.timeout);
                 prop_assert!(again.is_none_or(|again| again > 0));
-                (state, look) = (after, again.map(|again| at + again));
+                state = after;
+                look = again.map(|again| at + again);
             }
             now = next;
             beat = Some(now);
             let (after, again) = judge(state, since(now, beat), limits);
             prop_assert_eq!(after, State::Up);
-            (state, look) = (after, again.map(|again| now + again));
+            state = after;
+            look = again.map(|again| now + again);
         }
     }
 
@@ -305,7 +314,9 @@ proptest! {
 fn death_despite_restarts(restarts: impl Fn(u64) -> bool, is_age_known: bool) -> Option<u64> {
     const SECOND: u64 = 1_000_000_000;
     let policy = SessionPolicy { timeout: 8 * SECOND, interval: 5 * SECOND, critical_after: 2 };
-    let (mut started, mut carried, mut saved) = (0, CarriedSilence::default(), None);
+    let mut started = 0;
+    let mut carried = CarriedSilence::default();
+    let mut saved = None;
     (1..100).find(|&now| {
         let (counted, next) = carried.add_to(
             (now - started) * SECOND,
@@ -314,7 +325,8 @@ fn death_despite_restarts(restarts: impl Fn(u64) -> bool, is_age_known: bool) ->
         );
         saved = next;
         if restarts(now) {
-            (started, carried) = (now, saved.unwrap_or_default());
+            started = now;
+            carried = saved.unwrap_or_default();
         }
         counted >= policy.timeout
     })

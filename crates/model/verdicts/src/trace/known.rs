@@ -69,7 +69,8 @@ mod tests {
     #[test]
     fn hosts_of_a_network_share_a_path() {
         let host = |text: &str| text.parse::<IpAddr>().unwrap();
-        let (mut paths, now) = (KnownPaths::default(), Moment(9));
+        let mut paths = KnownPaths::default();
+        let now = Moment(9);
         let routers = vec![Some(host("192.0.2.1"))];
         for (one, other, elsewhere) in [
             ("198.51.100.1", "198.51.100.9", "198.51.101.1"),

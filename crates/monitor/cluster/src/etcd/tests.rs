@@ -105,7 +105,9 @@ proptest! {
         let names = ["a", "b", "c"];
         let mut monitors = names.map(election);
         let mut held: [Leadership; 3] = Default::default();
-        let (mut etcd, mut now, mut newest) = (Etcd::default(), 0, 0);
+        let mut etcd = Etcd::default();
+        let mut now = 0;
+        let mut newest = 0;
         for (at, way_there, way_back, fate) in steps {
             let asked = now;
             let question = monitors[at].question();
@@ -130,7 +132,8 @@ proptest! {
     #[test]
     fn leader_is_elected_soon(way in 0..300_u64) {
         let mut monitors = [election("a"), election("b")];
-        let (mut etcd, mut now) = (Etcd::default(), 0);
+        let mut etcd = Etcd::default();
+        let mut now = 0;
         for _ in 0..4 {
             for (monitor, name) in monitors.iter_mut().zip(["a", "b"]) {
                 let asked = now;

@@ -113,7 +113,8 @@ impl ReceivedNumbers {
     /// Notes that a run of the monitor began with this number, as others tell: those below are used up.
     pub fn skip_to(&mut self, start: u64) {
         if start > self.highest {
-            (self.highest, self.window) = (start, !1);
+            self.highest = start;
+            self.window = !1;
         }
     }
 }

@@ -37,7 +37,8 @@ fn window(since: SystemTime) -> MaintenanceWindow {
 #[test]
 fn later_decision_reaches_every_monitor_once() {
     let [one, other] = [Maintenance::default(), Maintenance::default()];
-    let (mut told, now) = (AnnouncedMaintenance::default(), now());
+    let mut told = AnnouncedMaintenance::default();
+    let now = now();
     for (at, is_held) in [(0, false), (2, true), (3, false)] {
         one.set_hold(Hold { at, is_held });
         let news = told.news(&one, now);
@@ -81,7 +82,8 @@ fn maintenance_keeps_its_remaining_time_on_another_clock() {
 /// Older versions send and expect a bare [`OperatorDecision`].
 #[test]
 fn older_versions_understand_and_are_understood() {
-    let (maintenance, now) = (Maintenance::default(), now());
+    let maintenance = Maintenance::default();
+    let now = now();
     let old = json_message::encode(MAINTENANCE, &window(now));
     assert_eq!(hear(&old, &maintenance, now).unwrap().unwrap(), None);
     let news = AnnouncedMaintenance::default().news(&maintenance, now);
@@ -99,7 +101,8 @@ fn long_list_fits_into_messages_and_shrinks_everywhere() {
         until_up: true,
     };
     let [one, other] = [Maintenance::default(), Maintenance::default()];
-    let (mut told, now) = (AnnouncedMaintenance::default(), now());
+    let mut told = AnnouncedMaintenance::default();
+    let now = now();
     assert!(one.add_all(list.into_windows("a", "stale", now, None)));
     let mut tell = || {
         let news = told.news(&one, now + HOUR);

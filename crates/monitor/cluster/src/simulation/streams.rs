@@ -25,8 +25,10 @@ impl ClusterWorld {
 
     /// Carries votes from one monitor to another.
     pub(super) fn carry(&mut self, from: usize, to: usize) {
-        let (now, latency) = (self.now, self.draw(LATENCY));
-        let (runs_from, runs_to) = (self.runs(from), self.runs(to));
+        let now = self.now;
+        let latency = self.draw(LATENCY);
+        let runs_from = self.runs(from);
+        let runs_to = self.runs(to);
         let flows = self.wires[from][to] && self.wires[to][from];
         let Some(stream) = &mut self.streams[from][to] else {
             if flows && runs_from && runs_to && now.is_multiple_of(AGAIN) {

@@ -52,7 +52,8 @@ fn monitor_that_returns_from_isolation_calls_no_live_host_dead() {
         let mut world = ClusterWorld::new(cut, 3, 1);
         (0..100).for_each(|_| world.step());
         for other in (0..3).filter(|&other| other != isolated) {
-            (world.wires[isolated][other], world.wires[other][isolated]) = (false, false);
+            world.wires[isolated][other] = false;
+            world.wires[other][isolated] = false;
         }
         world.paths[isolated] = [false; HOSTS];
         (0..cut).for_each(|_| world.step());

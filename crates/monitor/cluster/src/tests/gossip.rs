@@ -144,7 +144,8 @@ impl GossipWorld {
             }
             8 => {
                 for other in 0..count {
-                    (self.paths[a][other], self.paths[other][a]) = (false, false);
+                    self.paths[a][other] = false;
+                    self.paths[other][a] = false;
                 }
                 self.parted = self.now;
                 format!("{a} is cut off")

@@ -11,12 +11,14 @@ use crate::{Cluster, PeerMessage, broadcast::Announcement, connect::connect};
 async fn votes_count_after_unknown_messages() {
     let bind = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     // The port of the other monitors stays taken, so that no other test gets their connections.
-    let (others, free) = (bind(), bind().local_addr().unwrap());
+    let others = bind();
+    let free = bind().local_addr().unwrap();
     let mut own = membership(0, 0);
     for member in &mut own.members {
         member.port = others.local_addr().unwrap().port();
     }
-    (own.members[0].port, own.listen) = (free.port(), Some(free));
+    own.members[0].port = free.port();
+    own.listen = Some(free);
     let later = Membership { own: 1, ..own.clone() };
     let names = ["mon-0", "mon-1", "mon-2"].map(Arc::from);
     let metrics = ClusterMetrics::new(&Arc::default(), &names, 0);

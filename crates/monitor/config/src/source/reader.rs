@@ -99,7 +99,8 @@ impl<'a> ListReader<'a> {
         let path = Path::Top.item(self.items);
         self.items += 1;
         let (targets, labels) = split_item(node, &path, &self.skipped);
-        let (targets_path, labels_path) = (path.key("targets"), path.key("labels"));
+        let targets_path = path.key("targets");
+        let labels_path = path.key("labels");
         let has_rules = !self.trial.rules.relabel.is_empty();
         let shared = (!has_rules).then(|| self.label_set(&labels, &labels_path));
         let virtual_host =

@@ -153,7 +153,8 @@ fn label_can_be_a_block_of_text() {
 #[test]
 fn rules_that_multiply_labels_are_refused() {
     let double = |n| format!("{{action: labelmap, replacement: 'x{n}_$1'}},");
-    let (sources, references) = ("a,".repeat(5000), "$1".repeat(5000));
+    let sources = "a,".repeat(5000);
+    let references = "$1".repeat(5000);
     for rules in [
         "{source_labels: [a, a], target_label: a},".repeat(40),
         "{source_labels: [a], replacement: $1$1, target_label: a},".repeat(40),

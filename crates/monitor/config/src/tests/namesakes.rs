@@ -121,7 +121,8 @@ fn stored_key_follows_its_host_when_a_namesake_comes_or_leaves() {
 #[test]
 fn unread_list_keeps_earlier_holders_and_gives_them_no_rival() {
     let mut fleet = gateways("192.0.2.1, 192.0.2.2", &Fleet::default());
-    let (holders, missing) = (fleet.name_holders(), 0);
+    let holders = fleet.name_holders();
+    let missing = 0;
     assert!(!holders.is_empty());
     let unread = |group: &str| heartprobe_fleet::UnreadList {
         group: group.into(),

@@ -38,7 +38,8 @@ fn item(&(_, host, is_odd, rack): &Line) -> serde_json::Value {
 fn lists(sources: &[Arc<TargetSource>], lines: &[Line]) -> Lists {
     let list = |file: usize| {
         let items: Vec<_> = lines.iter().filter(|line| line.0 == file).map(item).collect();
-        let (source, name) = (&sources[file / 2], format!("{file}.json"));
+        let source = &sources[file / 2];
+        let name = format!("{file}.json");
         let listing = source.read(name.as_ref(), &Ok(serde_json::to_vec(&items).unwrap().into()));
         (!items.is_empty()).then(|| (source.clone(), Arc::new(listing.unwrap())))
     };
@@ -67,14 +68,16 @@ fn patched_fleet_equals_rebuilt_fleet() {
     let line = || (0..3_usize, 1..40_u8, any::<bool>(), 0..4_u8);
     let edit = (0..4_u8, 0..99_usize, 0..99_usize, line());
     let cases = (vec(line(), 1..14), vec(vec(edit, 1..4), 8));
-    let (patches, rebuilds) = (Cell::new(0), Cell::new(0));
+    let patches = Cell::new(0);
+    let rebuilds = Cell::new(0);
     let result =
         TestRunner::new(ProptestConfig::with_cases(96)).run(&cases, |(mut lines, steps)| {
             let mut before = lists(&config.sources, &lines);
             let mut old = rebuild(&Fleet::default(), &before);
             for edits in steps {
                 for (kind, at, other, line) in edits {
-                    let (at, other) = (at % lines.len(), other % lines.len());
+                    let at = at % lines.len();
+                    let other = other % lines.len();
                     match kind {
                         0 if lines.len() > 1 => drop(lines.remove(at)),
                         1 => lines.swap(at, other),
@@ -96,7 +99,8 @@ fn patched_fleet_equals_rebuilt_fleet() {
                     prop_assert_eq!(&now, &describe(&rebuilt, number));
                     prop_assert!(changed.contains(&number) || now == describe(&old, number));
                 }
-                (old, before) = (new, now);
+                old = new;
+                before = now;
             }
             Ok(())
         });

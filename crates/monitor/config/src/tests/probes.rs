@@ -25,7 +25,8 @@ fn url_has_its_own_scheme_port_and_path() {
         let query = fleet.class_of(target).http.as_ref().unwrap();
         assert_eq!(query.header("authorization"), Some("Bearer sesame"));
         assert_eq!(target.host_name(), Some("a.example"));
-        let (port, is_https) = (target.address.unwrap().port(), query.tls.is_some());
+        let port = target.address.unwrap().port();
+        let is_https = query.tls.is_some();
         format!("{} {port} {is_https} {}", target.label(), query.path)
     });
     let asked: Vec<_> = asked.collect();

@@ -44,7 +44,8 @@ impl OnLinkTargets {
             return;
         }
         let addresses: BTreeSet<_> = routing.neighbours.keys().copied().collect();
-        let (shared, now) = (&self.observed.neighbours, clock::monotonic());
+        let shared = &self.observed.neighbours;
+        let now = clock::monotonic();
         for &address in self.addresses.difference(&addresses) {
             shared.lock().remove(address);
         }

@@ -212,7 +212,8 @@ fn neighbour(
     route: TargetRoute,
     network: &Network,
 ) -> Option<IpAddr> {
-    let (address, routes) = (target.address?.ip(), &network.routes);
+    let address = target.address?.ip();
+    let routes = &network.routes;
     let path = match route {
         TargetRoute::Bound(interface) => Some(routes.path(routes.path_to(address)?))
             .filter(|path| path.interface == interface)?,

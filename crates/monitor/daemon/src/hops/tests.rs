@@ -323,7 +323,8 @@ fn next_hop_that_returns_with_another_number_follows_its_neighbour() {
 fn replaced_target_is_patched_unless_its_route_is_new() {
     let network = network(&[("198.18.0.0/24", 2, None), ("198.18.1.0/24", 3, None)]);
     for (address, is_patched) in [("198.18.0.9", true), ("198.18.1.9", false)] {
-        let (old, new) = (&at(&["198.18.0.7", "198.18.0.8"]), &at(&["198.18.0.7", address]));
+        let old = &at(&["198.18.0.7", "198.18.0.8"]);
+        let new = &at(&["198.18.0.7", address]);
         let mut this = Box::new(ROOM);
         this.route(&network, old, &[]);
         let change = ChangedTargets { old, new, targets: &[TargetIndex(1)] };
@@ -374,7 +375,8 @@ proptest! {
             let mut built = Box::new(capacity);
             for (net, interface) in [(0, 2), (1, 5)] {
                 for host in 0..HOSTS {
-                    let (address, mac) = (format!("198.18.{net}.{host}"), [2, 0, 0, 0, net, host]);
+                    let address = format!("198.18.{net}.{host}");
+                    let mac = [2, 0, 0, 0, net, host];
                     built.update_neighbours(neighbour(interface, &address, Some(mac)));
                 }
             }

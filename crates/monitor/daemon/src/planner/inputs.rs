@@ -124,7 +124,8 @@ impl PlanInputs {
     /// Plans for the changed entries of the lists alone; `None` if the fleet must be rebuilt.
     fn patch(&self, has_moved: bool) -> Option<Plan> {
         let lists = [&*self.listed_before.lists, &self.listed.lists];
-        let (whole, share) = (self.current.whole(), self.share.as_deref());
+        let whole = self.current.whole();
+        let share = self.share.as_deref();
         let resolve = |name: &str| self.names.both(name);
         let mut fleet = patch_listed(whole, lists, self.detail, share, resolve)?;
         if has_moved {

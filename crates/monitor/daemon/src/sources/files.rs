@@ -184,7 +184,8 @@ impl Files {
     /// complete, the lists that it replaces stay.
     pub fn listed(&self, wanted: &[Arc<TargetSource>], current: &Fleet, before: &Listed) -> Listed {
         let states = self.listings.borrow();
-        let (mut lists, mut unread) = (Vec::new(), Vec::new());
+        let mut lists = Vec::new();
+        let mut unread = Vec::new();
         let loading = SourceState::default();
         // In reverse, so that the first of two equal sources counts.
         let followed = self.sources.iter().rev();

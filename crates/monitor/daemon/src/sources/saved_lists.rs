@@ -79,14 +79,18 @@ impl SavedLists {
             self.has_given_up = true;
             return None;
         }
-        let (saved, source, list) = (self.clone(), source.clone(), list.to_owned());
-        let (detector, (done, result)) = (HangDetector::default(), mpsc::channel());
+        let saved = self.clone();
+        let source = source.clone();
+        let list = list.to_owned();
+        let detector = HangDetector::default();
+        let (done, result) = mpsc::channel();
         let running = Arc::new(());
         let this_read = Arc::downgrade(&running);
         let read = move || drop((done.send(saved.read(&source, &list)), running));
         threads::spawn("saved-lists", detector.observe(read)).ok()?;
         detector.receive(&result, DISK_TIMEOUT).unwrap_or_else(|| {
-            (self.late_read, self.has_given_up) = (this_read, true);
+            self.late_read = this_read;
+            self.has_given_up = true;
             None
         })
     }

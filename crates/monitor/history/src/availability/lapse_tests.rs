@@ -52,7 +52,8 @@ impl Trial {
     fn stop_monitor(mut self, seconds: u64) -> Self {
         let at = self.now + seconds * 1_000;
         self.records.push(Record::Start { at, known_until: self.now });
-        (self.now, self.state) = (at, Some(State::Pending));
+        self.now = at;
+        self.state = Some(State::Pending);
         self
     }
 

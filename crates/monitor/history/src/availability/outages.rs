@@ -41,7 +41,8 @@ impl FleetHistory {
         let last_end = parts.last().map(|(time, _)| time.end);
         let outages = parts.chunk_by(|(before, _), (after, _)| !was_up(before.end, after.start));
         let outages = outages.filter_map(|parts| {
-            let (start, end) = (parts.first()?.0.start, parts.last()?.0.end);
+            let start = parts.first()?.0.start;
+            let end = parts.last()?.0.end;
             let (_, cause) = parts.iter().max_by_key(|(time, _)| time.end - time.start)?;
             let down: TimeSet = parts.iter().map(|(time, _)| time.clone()).collect();
             let wall: Vec<_> = self.epochs.wall_times(&down).within(0..u64::MAX).collect();

@@ -85,7 +85,8 @@ impl ServiceHistory {
 
     /// Returns the timeline of the service on a host, up to `now`.
     pub fn timeline(&self, host: u32, now: u64, gaps: &[Range<u64>]) -> StateTimeline {
-        let (mut timeline, state) = (self.timelines.get(host), self.states.get(&host));
+        let mut timeline = self.timelines.get(host);
+        let state = self.states.get(&host);
         if state.is_none() && timeline.removed().is_none() {
             // Without an event of its removal, it left while the monitor was stopped.
             let stop = gaps.iter().position(|gap| gap.start >= timeline.last_change());

@@ -115,7 +115,9 @@ impl Truth {
 /// Writes what a monitor would record, and returns that monitor.
 fn record(seconds: &[Truth], folder: &Path) -> Live {
     let live = Live::new(Table::in_memory(HOSTS as u32).unwrap().into(), HOSTS, 1);
-    let (mut records, mut before, mut known_until) = (Vec::new(), None::<Truth>, 0);
+    let mut records = Vec::new();
+    let mut before = None::<Truth>;
+    let mut known_until = 0;
     for (truth, time) in seconds.iter().zip((START..).step_by(1_000)) {
         if truth.is_monitor_stopped {
             before = None;
@@ -148,7 +150,8 @@ fn record(seconds: &[Truth], folder: &Path) -> Live {
         let [members, _] = Listing::of(&snapshot.fleet, &snapshot.maintenance)
             .map(|present| present.record(&roster::folder(folder), 1 << 20, time).unwrap());
         live.extensions.board::<crate::HistoryBoard>().membership.store(members.into());
-        (before, known_until) = (Some(*truth), time + 1_000);
+        before = Some(*truth);
+        known_until = time + 1_000;
     }
     live.extensions.board::<crate::HistoryBoard>().has_begun.store(true, Relaxed);
     fs::create_dir_all(folder).unwrap();
@@ -171,7 +174,8 @@ type Counts = BTreeMap<(String, String), [u64; 3]>;
 fn report(live: &Live, folder: &Path, window: Range<usize>, seconds: usize) -> Counts {
     let [since, until, now] =
         [window.start, window.end, seconds].map(|second| START + 1_000 * second as u64);
-    let (snapshot, mut counts) = (live.snapshot(), Counts::new());
+    let snapshot = live.snapshot();
+    let mut counts = Counts::new();
     let history = FleetHistory::read(folder, &snapshot, &(since..until), now).unwrap();
     for Cohort { targets, periods } in history.cohorts(&snapshot) {
         for TargetPeriod { labels, availability: of } in periods {
@@ -257,7 +261,8 @@ fn hosts_without_events_are_counted_together_and_their_names_are_not_read() {
     let names = roster::folder(&folder).join("members.1");
     fs::remove_file(&names).unwrap();
     fs::create_dir(&names).unwrap();
-    let (snapshot, now) = (live.snapshot(), START + 2_000);
+    let snapshot = live.snapshot();
+    let now = START + 2_000;
     let history = FleetHistory::read(&folder, &snapshot, &(START..now), now).unwrap();
     let cohorts: Vec<_> = history.cohorts(&snapshot).map(|cohort| cohort.targets).collect();
     assert_eq!(cohorts, [vec![1], vec![0, 2, 3]]);
@@ -265,7 +270,8 @@ fn hosts_without_events_are_counted_together_and_their_names_are_not_read() {
 
 /// Returns what a report from this second on says about damage.
 fn damage_since(live: &Live, folder: &Path, second: u64) -> Option<String> {
-    let (window, now) = (START + 1_000 * second..START + 6_000, START + 6_000);
+    let window = START + 1_000 * second..START + 6_000;
+    let now = START + 6_000;
     let history = FleetHistory::read(folder, &live.snapshot(), &window, now).unwrap();
     Damage::describe(history.damage())
 }
@@ -283,7 +289,8 @@ fn report_names_the_damaged_files_that_affect_it() {
     {
         for harm in harms {
             let storage = tempfile::tempdir().unwrap();
-            let (folder, file) = (storage.path().join("events"), storage.path().join(name));
+            let folder = storage.path().join("events");
+            let file = storage.path().join(name);
             let live = record(&seconds, &folder);
             assert_eq!(damage_since(&live, &folder, 0), None);
             let mut bytes = fs::read(&file).unwrap();
@@ -301,7 +308,8 @@ fn report_remembers_a_book_that_was_set_aside() {
     let storage = tempfile::tempdir().unwrap();
     let folder = storage.path().join("events");
     let live = record(&[Truth::default(); 6], &folder);
-    let (roster, snapshot) = (roster::folder(&folder), live.snapshot());
+    let roster = roster::folder(&folder);
+    let snapshot = live.snapshot();
     fs::write(roster.join("members.1"), "junk").unwrap();
     let [members, _] = Listing::of(&snapshot.fleet, &snapshot.maintenance);
     members.record(&roster, 1 << 20, START + 3_000).unwrap();
@@ -315,7 +323,8 @@ fn time_of_a_deleted_file_is_not_observed() {
     let storage = tempfile::tempdir().unwrap();
     let folder = storage.path().join("events");
     let live = record(&[Truth::default(); 6], &folder);
-    let (at, now) = (START + 100_000, START + 110_000);
+    let at = START + 100_000;
+    let now = START + 110_000;
     let start = Record::Start { at, known_until: at };
     fs::write(folder.join(format!("{at}.events")), start.encode().unwrap()).unwrap();
     let later = fs::File::open(folder.join(format!("{at}.events"))).unwrap();

@@ -70,7 +70,8 @@ mod tests {
 
     #[test]
     fn packing_loses_nothing_and_ends_for_a_host_that_keeps_returning() {
-        let (mut timelines, mut plain) = (Timelines::default(), StateTimeline::default());
+        let mut timelines = Timelines::default();
+        let mut plain = StateTimeline::default();
         let states = [None, Some(State::Critical), Some(State::Dead), None];
         let mut is_packed = Vec::new();
         for (at, pair) in (1..=90).zip(states.windows(2).cycle()) {

@@ -104,7 +104,9 @@ impl Ledger {
     pub fn extend(&mut self, ranked: Runs<Rank>, now: u64, skew: u64) -> io::Result<()> {
         if skew != self.own.skew {
             // The clock shows these times again, so they no longer name a period.
-            (self.own.runs, self.own.floor, self.own.skew) = (Vec::new(), now, skew);
+            self.own.runs = Vec::new();
+            self.own.floor = now;
+            self.own.skew = skew;
             return Ok(());
         }
         for (time, rank) in ranked {
@@ -148,7 +150,8 @@ impl Ledger {
     /// Returns the request for the latest time `before` the given one, which is empty if no time is left. Also returns the time
     /// that copies cover.
     pub fn request(&self, before: u64) -> io::Result<(Request, TimeSet)> {
-        let (sources, end) = (self.sources()?, before.min(self.settled()));
+        let sources = self.sources()?;
+        let end = before.min(self.settled());
         let earlier = &sources[..sources.partition_point(|(time, _)| time.start < end)];
         let (left, page) = earlier.split_at(earlier.len().saturating_sub(MAX_RUNS));
         let start = left.last().map_or(0, |(time, _)| time.end);
@@ -164,7 +167,8 @@ impl Ledger {
 
     /// Returns the newest period for which this monitor has a better record than the asking one. It reads one file of events.
     pub fn answer(&mut self, request: &Request, live: &Live) -> io::Result<Option<Excerpt>> {
-        let (sources, settled) = (self.sources()?, self.settled());
+        let sources = self.sources()?;
+        let settled = self.settled();
         let wanted = sources.iter().rev().flat_map(|(run, source)| {
             let parts = request.lacking(run, source.0).into_iter();
             parts.filter(|time| request.is_due(time, settled)).map(move |time| (time, source))
@@ -224,8 +228,9 @@ impl Ledger {
         absence: &Range<u64>,
         live: &Live,
     ) -> io::Result<()> {
-        let (folder, skew, time) =
-            (roster::folder(&self.folder.path), self.own.skew, &excerpt.time);
+        let folder = roster::folder(&self.folder.path);
+        let skew = self.own.skew;
+        let time = &excerpt.time;
         let was_absent = time.start < absence.end;
         let since = if was_absent { time.start.min(absence.start) } else { time.start };
         // The open spans first: a span that ends meanwhile is then read twice, and not missed.
@@ -281,7 +286,9 @@ impl Ledger {
     pub fn store(&mut self, excerpt: Excerpt) -> io::Result<()> {
         let events = &self.folder.path;
         copies::write(events, excerpt, self.own.skew)?;
-        let (mut kept, mut size, floor) = (HashSet::new(), 0, self.own.floor);
+        let mut kept = HashSet::new();
+        let mut size = 0;
+        let floor = self.own.floor;
         for (_, copy) in copies::best(events)?.into_iter().rev() {
             if !kept.contains(&copy.path) {
                 size += fs::metadata(&copy.path)?.len();

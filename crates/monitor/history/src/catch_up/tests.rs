@@ -140,7 +140,8 @@ impl Monitor {
     }
 
     fn record_roster(&self, now: u64) {
-        let (snapshot, folder) = (self.live.snapshot(), roster::folder(&self.events()));
+        let snapshot = self.live.snapshot();
+        let folder = roster::folder(&self.events());
         let listings = Listing::of(&snapshot.fleet, &snapshot.maintenance);
         let [members, _] = listings.map(|listing| listing.record(&folder, 1 << 20, now).unwrap());
         self.live.extensions.board::<HistoryBoard>().membership.store(members.into());
@@ -149,7 +150,8 @@ impl Monitor {
     /// Returns the availability of each host.
     fn report(&self, window: &Range<u64>) -> BTreeMap<String, Availability> {
         self.file().set_modified(UNIX_EPOCH + Duration::from_millis(self.known_until)).unwrap();
-        let (snapshot, mut hosts) = (self.live.snapshot(), BTreeMap::<_, Availability>::new());
+        let snapshot = self.live.snapshot();
+        let mut hosts = BTreeMap::<_, Availability>::new();
         let history =
             FleetHistory::read(&self.events(), &snapshot, window, self.known_until).unwrap();
         for cohort in history.cohorts(&snapshot) {
@@ -214,9 +216,12 @@ fn spread(monitors: &[Monitor], window: &Range<u64>) -> f64 {
 fn simulate(seed: u64, size: u8, observers: u8) {
     const EPISODE: u64 = 600 * SECOND;
     const FAULT: Range<u64> = 60 * SECOND..150 * SECOND;
-    let (mut world, size) = (ClusterWorld::new(seed, size, observers), usize::from(size));
+    let mut world = ClusterWorld::new(seed, size, observers);
+    let size = usize::from(size);
     let mut monitors: Vec<_> = (0..size).map(|number| Monitor::new(number, size)).collect();
-    let (mut true_downtime, mut deaths, mut spread_before) = ([0; HOSTS], [0; HOSTS], 0.0_f64);
+    let mut true_downtime = [0; HOSTS];
+    let mut deaths = [0; HOSTS];
+    let mut spread_before = 0.0_f64;
     for episode in 0..6 {
         let victim = world.draw(size as u64) as usize;
         let changes = [80, 110, 400].map(|second| (second + world.draw(20)) * SECOND);
@@ -258,7 +263,8 @@ fn simulate(seed: u64, size: u8, observers: u8) {
         spread_before = spread_before.max(spread(&monitors, &(START..START + world.now)));
         catch_up(&mut monitors);
     }
-    let (hour, case) = (START..START + world.now, format!("seed {seed}, {observers} of {size}"));
+    let hour = START..START + world.now;
+    let case = format!("seed {seed}, {observers} of {size}");
     assert!(spread_before > 0.1, "{case}: the faults did no harm");
     let spread = spread(&monitors, &hour);
     assert!(spread <= 0.01, "{case}: reports differ by {spread}");
@@ -322,7 +328,8 @@ fn run(monitors: &mut [Monitor; 2], seconds: Range<u64>, away: &Range<u64>) {
 
 #[test]
 fn returning_monitor_learns_maintenance_and_changes_of_the_fleet() {
-    let (window, away) = (START..START + 200 * SECOND, [40..100, 72..140, 85..95]);
+    let window = START..START + 200 * SECOND;
+    let away = [40..100, 72..140, 85..95];
     for (away, loses_disk) in
         away.into_iter().flat_map(|away| [(away.clone(), false), (away, true)])
     {
@@ -332,7 +339,8 @@ fn returning_monitor_learns_maintenance_and_changes_of_the_fleet() {
             monitors[1] = Monitor::new(1, 2);
         }
         run(&mut monitors, away.end..220, &away);
-        let (report, events) = (monitors[0].report(&window), monitors[0].list(&window));
+        let report = monitors[0].report(&window);
+        let events = monitors[0].list(&window);
         let seconds = report
             .values()
             .map(|host| [host.up, host.down, host.maintenance].map(|time| time / SECOND));
@@ -365,15 +373,15 @@ fn returning_monitor_learns_maintenance_and_changes_of_the_fleet() {
 
 #[test]
 fn damaged_copy_is_fetched_again_with_its_old_incidents() {
-    let (window, mut monitors) =
-        (START..START + 200 * SECOND, [0, 1].map(|number| Monitor::new(number, 2)));
+    let window = START..START + 200 * SECOND;
+    let mut monitors = [0, 1].map(|number| Monitor::new(number, 2));
     let ended = (0..RECENT as u64 + 5).map(|number| {
         let mut incident = incident(&number.to_string());
         incident.headline.ended = Some(START + 50 * SECOND + number);
         Arc::new(incident)
     });
-    let (ended, folder): (Vec<_>, _) =
-        (ended.collect(), monitors[0].storage.path().join(archive::FOLDER));
+    let ended: Vec<_> = ended.collect();
+    let folder = monitors[0].storage.path().join(archive::FOLDER);
     archive::append(&folder, &ended, 0).unwrap();
     monitors[0].live.incidents.folder.set(folder).unwrap();
     monitors[0].live.incidents.publish(Vec::new(), ended.clone());

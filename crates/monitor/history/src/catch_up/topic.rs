@@ -141,7 +141,8 @@ impl Peers {
     }
 
     pub(super) fn send(&self, to: usize, message: &Message) {
-        let (peer, carried) = (&self.all[to], Carried::new(message));
+        let peer = &self.all[to];
+        let carried = Carried::new(message);
         let mut outbox = lock(&peer.outbox);
         if outbox.len() == OUTBOX {
             outbox.pop_front();

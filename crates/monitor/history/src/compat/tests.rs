@@ -93,7 +93,8 @@ fn of_older_release(event: &PastEvent) -> Vec<u8> {
 #[test]
 fn facts_follow_the_record_of_older_releases() {
     for event in events() {
-        let (old, record) = (of_older_release(&event), Record::Event(event.clone()));
+        let old = of_older_release(&event);
+        let record = Record::Event(event.clone());
         let mut bytes = record.encode().unwrap();
         assert!(unframe(&mut bytes.clone()).unwrap().starts_with(&old));
         assert_eq!(decode(&mut bytes), (vec![record], 0));
@@ -202,7 +203,8 @@ fn details_add_at_most_a_tenth_to_the_history_of_a_dead_site() {
         rejected(),
         traced(),
     ] {
-        let (mut old, mut new) = (0, 0);
+        let mut old = 0;
+        let mut new = 0;
         for cause in [&Cause::Missed(1), &death, &Cause::Answers] {
             let event = event(cause);
             let record = [of_older_release(&event), facts_of_0_9_0(&event)].concat();
@@ -238,7 +240,8 @@ fn values_of_a_later_release_are_shown_in_their_words() {
         (json!({"kind": "new", "path": {"outcome": "new"}}), CauseKind::Other),
     ] {
         let mut json = json!(event(&Cause::PortClosed));
-        (json["cause"], json["facts"]) = (words.into(), facts);
+        json["cause"] = words.into();
+        json["facts"] = facts;
         let event: PastEvent = serde_json::from_value(json).unwrap();
         assert_eq!((event.facts.kind, &*event.explanation()), (kind, words));
     }

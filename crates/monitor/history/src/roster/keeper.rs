@@ -45,7 +45,8 @@ pub async fn keep_roster(live: Arc<Live>, events: HistoryFolder) {
 
 async fn keep(kind: SpanKind, live: &Live, events: &HistoryFolder) {
     let board = live.extensions.board::<HistoryBoard>();
-    let (mut recorded, mut first_append) = (None::<Listing>, None::<Instant>);
+    let mut recorded = None::<Listing>;
+    let mut first_append = None::<Instant>;
     let mut has_failed = false;
     loop {
         sleep(INTERVAL).await;
@@ -53,7 +54,8 @@ async fn keep(kind: SpanKind, live: &Live, events: &HistoryFolder) {
         if !live.observed.probers.is_ready() {
             continue;
         }
-        let (fleet, began) = (live.whole_fleet(), Instant::now());
+        let fleet = live.whole_fleet();
+        let began = Instant::now();
         let maintenance = (kind == SpanKind::Maintenance).then(|| live.maintenance.targets(&fleet));
         let present = Listing { fleet, maintenance };
         let is_merge_due = first_append.is_some_and(|at| at.elapsed() >= MERGE_AFTER);
@@ -62,8 +64,10 @@ async fn keep(kind: SpanKind, live: &Live, events: &HistoryFolder) {
             continue;
         }
         let before = before.filter(|_| kind == SpanKind::Members && present.fleet.is_large());
-        let (folder, most) = (folder(&events.path), events.most / 2);
-        let (known, now) = (board.membership.load_full(), board.clock.read().steady());
+        let folder = folder(&events.path);
+        let most = events.most / 2;
+        let known = board.membership.load_full();
+        let now = board.clock.read().steady();
         let written = threads::run(move || {
             match before
                 .and_then(|before| present.record_changes((&before, &known), &folder, most, now))

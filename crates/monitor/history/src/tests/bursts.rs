@@ -51,7 +51,8 @@ fn gaps(folder: &Path) -> usize {
 #[test]
 fn slow_recorder_loses_no_outage() {
     let folder = tempfile::tempdir().unwrap();
-    let (path, since) = (folder.path().join("events"), now());
+    let path = folder.path().join("events");
+    let since = now();
     // The burst fills more than a file, and more than one write.
     let (live, history) = start(&path, 8 << 20);
     let outages = [State::Critical, State::Dead, State::Up].repeat(4);

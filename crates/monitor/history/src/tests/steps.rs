@@ -82,14 +82,13 @@ fn each_case(check: impl Fn(&[i64], &Live, &Path, &str)) {
 fn report_counts_each_outage_once_and_at_its_length_whatever_the_clock_does() {
     let began = Instant::now();
     each_case(|errors, live, folder, case| {
-        let (now, phases) = (
-            live.extensions.board::<crate::HistoryBoard>().clock.read().now(),
-            errors.len() as u64,
-        );
+        let now = live.extensions.board::<crate::HistoryBoard>().clock.read().now();
+        let phases = errors.len() as u64;
         let all = availability(live, folder, 0..now).unwrap();
         let [dead, flapping, well, late] =
             HOSTS.map(|host| all.get(host).copied().unwrap_or_default());
-        let (least, most) = (3 * PHASE * phases, began.elapsed().as_millis() as u64);
+        let least = 3 * PHASE * phases;
+        let most = began.elapsed().as_millis() as u64;
         assert!(
             dead.outages == 1 && dead.up == 0 && (least..most).contains(&dead.down),
             "{case}: {dead:?}"

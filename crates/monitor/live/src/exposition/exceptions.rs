@@ -24,7 +24,8 @@ pub(super) fn write(
     exceptions: &[TargetIndex],
 ) -> io::Result<usize> {
     let complete = most_telling(snapshot, exceptions);
-    let (mut lossy, mut sparse) = (Vec::new(), SparseTargets::default());
+    let mut lossy = Vec::new();
+    let mut sparse = SparseTargets::default();
     for reading in snapshot.readings(Some(exceptions)) {
         lossy.extend(reading.is_lossy().then_some(reading.index));
         sparse.add(&reading);

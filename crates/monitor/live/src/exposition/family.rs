@@ -39,7 +39,8 @@ pub(super) fn write_family(
 ) -> io::Result<()> {
     let groups = &snapshot.fleet.groups;
     let before = up_to_target(family.name, groups);
-    let (mut last_set, mut last_labels) = (None, Vec::new());
+    let mut last_set = None;
+    let mut last_labels = Vec::new();
     let after: Vec<_> = groups.iter().map(further_labels).collect();
     text.family(family.name, family.kind, family.help);
     for reading in snapshot.readings(targets) {

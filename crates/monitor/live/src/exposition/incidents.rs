@@ -27,7 +27,8 @@ pub(super) fn write(
     );
     for incident in incidents {
         let headline = &incident.headline;
-        let (scope, total) = (headline.scope_text(), headline.total.to_string());
+        let scope = headline.scope_text();
+        let total = headline.total.to_string();
         let own = [
             ("kind", headline.kind.name()),
             ("scope", &scope),

@@ -98,10 +98,12 @@ impl ServiceValues {
 
 /// Writes the series of services.
 pub(super) fn write(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<()> {
-    let (fleet, groups) = (&snapshot.fleet, &snapshot.fleet.groups);
+    let fleet = &snapshot.fleet;
+    let groups = &snapshot.fleet.groups;
     let read = |index| ServiceReading::new(snapshot, index, fleet.service(index)?);
     // Labels of groups and hosts are mostly shared, and can be long. They are not copied.
-    let (mut names, mut services) = (Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut services = Vec::new();
     let shown = shown(snapshot);
     let shown = shown.chunks(PREFETCHED).flat_map(|batch| {
         let hosts = batch.iter().map(|&index| Some(fleet.service(index)?.target));
@@ -123,7 +125,8 @@ pub(super) fn write(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<
     let after: Vec<_> = groups.iter().map(further_labels).collect();
     for family in &PER_SERVICE {
         text.family(family.name, family.kind, family.help);
-        let (before, mut rest) = (up_to_target(family.name, groups), &*names);
+        let before = up_to_target(family.name, groups);
+        let mut rest = &*names;
         for service in &services {
             let names;
             (names, rest) = rest.split_at(service.names_length as usize);
@@ -143,7 +146,8 @@ pub(super) fn write(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<
 
 /// Returns the services that have their own series, by the same rule as targets.
 fn shown(snapshot: &Snapshot<'_>) -> Vec<ServiceIndex> {
-    let (fleet, verdicts) = (&snapshot.fleet, &snapshot.live.published.service_verdicts);
+    let fleet = &snapshot.fleet;
+    let verdicts = &snapshot.live.published.service_verdicts;
     match fleet.detail {
         Detail::All => fleet.services().map(|(index, _)| index).collect(),
         Detail::Exceptions => {

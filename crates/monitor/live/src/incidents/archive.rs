@@ -156,7 +156,8 @@ fn visit(
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             text => text?,
         };
-        let (mut damage, mut latest) = (None, None);
+        let mut damage = None;
+        let mut latest = None;
         for line in text.rsplit(|&byte| byte == b'\n').filter(|line| !line.is_empty()) {
             let line =
                 match serde_json::from_slice::<Incident>(line) {

@@ -44,7 +44,9 @@ fn fleet() -> Arc<Fleet> {
 
 fn window(id: &str, hosts: &str, ends_in: Duration) -> MaintenanceWindow {
     let since = SystemTime::now();
-    let (id, reason, until) = (id.to_owned(), "a new disk".to_owned(), since + ends_in);
+    let id = id.to_owned();
+    let reason = "a new disk".to_owned();
+    let until = since + ends_in;
     match Hosts::parse(hosts, &fleet()).unwrap() {
         Hosts::Labels(labels) => MaintenanceWindow {
             id,
@@ -131,7 +133,8 @@ fn recurring_window_holds_each_night_and_one_night_can_be_ended() {
 
 #[test]
 fn later_window_waits_for_its_time() {
-    let (maintenance, now) = (Maintenance::default(), SystemTime::now());
+    let maintenance = Maintenance::default();
+    let now = SystemTime::now();
     maintenance.add(MaintenanceWindow { since: now + HOUR, ..window("a", "rack!=r1", 2 * HOUR) });
     assert_eq!(
         [0, 3, 5].map(|halves| maintenance.current_at(now + HOUR / 2 * halves).len()),
@@ -170,7 +173,8 @@ fn target_is_the_same_with_and_without_its_group() {
 
 #[test]
 fn maintenance_expires_or_is_ended_for_good() {
-    let (maintenance, fleet) = (Maintenance::default(), fleet());
+    let maintenance = Maintenance::default();
+    let fleet = fleet();
     let number = |maintenance: &Maintenance| maintenance.targets(&fleet).len();
     assert!(!maintenance.add(window("over", "web", Duration::ZERO)));
     let whole = window("a", "web", HOUR);
@@ -240,7 +244,8 @@ fn covered(maintenance: &Maintenance) -> Vec<u32> {
 
 #[test]
 fn list_has_no_time_limit_and_no_monitor_brings_a_host_back() {
-    let (maintenance, whole) = (Maintenance::default(), known_dead("a", &[0, 1, 3]));
+    let maintenance = Maintenance::default();
+    let whole = known_dead("a", &[0, 1, 3]);
     assert!(maintenance.add(whole.clone()) && !maintenance.add(whole.clone()));
     assert!(whole.is_called("web-1"));
     let in_ten_years = SystemTime::now() + HOUR * 24 * 3_650;

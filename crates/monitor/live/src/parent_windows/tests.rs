@@ -38,7 +38,8 @@ fn with_windows(parents: &str) -> Live {
 
 /// Sets the verdicts at a `second`, and returns the covered hosts that are not up.
 fn covered(live: &Live, second: u64, dead: &str, unknown: &str) -> String {
-    let (now, verdicts) = (Moment(second * 1_000_000_000), &live.published.verdicts);
+    let now = Moment(second * 1_000_000_000);
+    let verdicts = &live.published.verdicts;
     let hosts = (0..).map(TargetIndex).zip(HOSTS.map(|host| &host[..1]));
     for (host, name) in hosts.clone() {
         let state = match (dead.contains(name), unknown.contains(name)) {
@@ -111,11 +112,13 @@ fn parent_that_announces_its_restart_cuts_hosts_off_like_a_dead_one() {
     for (cause, expected) in
         [(Cause::RestartAnnounced, true), (Cause::Missed(2), false), (Cause::KnownAlive, false)]
     {
-        let (live, [switch, host]) = (with_windows("A"), [1, 3].map(TargetIndex));
+        let live = with_windows("A");
+        let [switch, host] = [1, 3].map(TargetIndex);
         assert_eq!(covered(&live, 1, "", "ab"), "");
         let verdict = Verdict::new(State::Critical, &cause, Moment(0));
         live.published.verdicts.set(switch, verdict);
-        let (overview, now) = (live.overview(), Moment(2_000_000_000));
+        let overview = live.overview();
+        let now = Moment(2_000_000_000);
         live.extensions.board::<CutBoard>().update(&overview, now);
         assert_eq!(overview.is_behind_dead_parent(host), expected, "{cause}");
         assert_eq!(ParentWindows::of(&overview).cover(&overview, host), expected, "{cause}");

@@ -73,7 +73,8 @@ fn one_way_delays_require_two_correct_clocks_and_recent_times() {
     };
     assert_eq!(read(true), (None, None), "nothing was told");
 
-    let (row, clock) = (&live.observed.table.rows()[0], &live.observed.table.clocks()[0]);
+    let row = &live.observed.table.rows()[0];
+    let clock = &live.observed.table.clocks()[0];
     let pong = |received| {
         let seq = row.open();
         row.record(seq, 900, false, u32::MAX, 0);

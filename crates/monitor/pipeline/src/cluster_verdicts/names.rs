@@ -145,8 +145,10 @@ impl MatchedNames {
         if matches!(opinion, State::Pending | State::Dead | State::Unknown) {
             return false;
         }
-        let (fleet, observed) = (self.fleet.clone(), self.observed.clone());
-        let (rows, target) = (observed.table.rows(), subject.target);
+        let fleet = self.fleet.clone();
+        let observed = self.observed.clone();
+        let rows = observed.table.rows();
+        let target = subject.target;
         let is_rival =
             |host| (fleet.shared_addresses()).are_rivals(subject.ip, [subject.name, host]);
         let learned = self.learned.get(&subject.key).copied();
@@ -171,7 +173,8 @@ impl MatchedNames {
     }
 
     fn subject(&self, row: u32) -> Option<SharedAddressSubject> {
-        let (fleet, addresses) = (&self.fleet, self.fleet.shared_addresses());
+        let fleet = &self.fleet;
+        let addresses = self.fleet.shared_addresses();
         if addresses.is_empty() {
             return None;
         }
@@ -184,9 +187,11 @@ impl MatchedNames {
             None => (TargetIndex(row), None),
         };
         let host = fleet.target(target)?;
-        let (address, name) = (host.address?, short_identity(&host.host()));
+        let address = host.address?;
+        let name = short_identity(&host.host());
         // Heartbeats do not depend on the probe's port.
-        let (ip, port) = (address.ip(), service.map_or(address.port(), |_| 0));
+        let ip = address.ip();
+        let port = service.map_or(address.port(), |_| 0);
         addresses.contains(ip, name).then(|| SharedAddressSubject {
             key: service_key.unwrap_or_else(|| fleet.key_of(host))
                 ^ u64::from(short_identity(&format!("{ip} {port}"))),

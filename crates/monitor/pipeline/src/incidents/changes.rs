@@ -35,7 +35,8 @@ impl ChangeFinder {
         others: &[TargetIndex],
     ) -> Option<Vec<TargetIndex>> {
         let fleet = &overview.fleet;
-        let (hosts, mut not_up) = (overview.other_than_up(), std::mem::take(&mut self.spare));
+        let hosts = overview.other_than_up();
+        let mut not_up = std::mem::take(&mut self.spare);
         not_up.clear();
         not_up.shrink_to(2 * hosts.len());
         not_up.extend(hosts.into_iter().map(|host| (host, overview.verdict(host))));
@@ -99,7 +100,8 @@ pub fn with_ailing_services(overview: &Overview<'_>) -> impl Iterator<Item = Tar
 
 /// Returns the indexes that are in only one of two sorted lists, or have different verdicts in them.
 fn differences<I: Copy + Ord>(before: &[(I, Verdict)], now: &[(I, Verdict)]) -> Vec<I> {
-    let (mut changed, mut before) = (Vec::new(), before.iter().peekable());
+    let mut changed = Vec::new();
+    let mut before = before.iter().peekable();
     for &(host, verdict) in now {
         while let Some(&(gone, _)) = before.next_if(|old| old.0 < host) {
             changed.push(gone);
@@ -122,7 +124,9 @@ mod tests {
 
     #[test]
     fn standing_zombie_changes_only_with_its_service() {
-        let (live, mut finder, none) = (sample().live, ChangeFinder::default(), HashSet::new());
+        let live = sample().live;
+        let mut finder = ChangeFinder::default();
+        let none = HashSet::new();
         let fleet = live.overview().fleet.clone();
         let verdict = |state| Verdict::new(state, &Cause::SessionEnded, Moment(0));
         for (number, _) in fleet.services() {
@@ -141,7 +145,9 @@ mod tests {
 
     #[test]
     fn standing_death_is_no_change() {
-        let (live, mut finder, host) = (sample().live, ChangeFinder::default(), TargetIndex(0));
+        let live = sample().live;
+        let mut finder = ChangeFinder::default();
+        let host = TargetIndex(0);
         let none = HashSet::new();
         let mut is_found = |state, flapping: &HashSet<_>| {
             let verdict = Verdict::new(state, &Cause::Missed(3), Moment(0));

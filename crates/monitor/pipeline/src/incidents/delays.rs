@@ -44,7 +44,8 @@ impl Delays {
             let (seq @ 1.., rtt) = observed.pong(host) else {
                 continue;
             };
-            let (class, mut policy) = (fleet.class_of(target), *policy);
+            let class = fleet.class_of(target);
+            let mut policy = *policy;
             // The time of a connection includes the server's work, which varies by more than a path.
             if class.probe.is_connection() {
                 policy.rise = None;

@@ -153,7 +153,8 @@ impl GrayFailures {
         let is_same_fleet = Arc::ptr_eq(&self.fleet, &overview.fleet)
             && Arc::ptr_eq(&self.own_fleet, &overview.own.fleet);
         if !is_same_fleet {
-            (self.fleet, self.own_fleet) = (overview.fleet.clone(), overview.own.fleet.clone());
+            self.fleet = overview.fleet.clone();
+            self.own_fleet = overview.own.fleet.clone();
             self.not_pinged = None;
         } else if self.next_search.is_some_and(|next| began < next) {
             return;
@@ -204,10 +205,12 @@ impl GrayFailures {
         settings: &IncidentSettings,
         time: u64,
     ) {
-        let (own, observed) = (&overview.own, &live.observed);
+        let own = &overview.own;
+        let observed = &live.observed;
         let symptom = |kind| HostCondition::Symptom(Symptom { kind, service: None, since: time });
         self.lossy_scopes.clear();
-        let (mut losing, since_isolation) = (Vec::new(), self.isolated.map(|at| at.elapsed()));
+        let mut losing = Vec::new();
+        let since_isolation = self.isolated.map(|at| at.elapsed());
         let len = own.fleet.targets.len();
         let troubled = observed.target_states.troubled(len);
         let degraded = observed.quality.degraded(len);
@@ -325,7 +328,8 @@ fn sample<'a>(overview: &'a Overview<'_>, hosts: &[TargetIndex]) -> Vec<TargetRe
 
 /// Returns whether paths that lose everything explain most of the loss of these hosts.
 pub fn has_dead_paths(overview: &Overview<'_>, hosts: &[TargetIndex]) -> bool {
-    let (mut explained, mut all) = (0, 0);
+    let mut explained = 0;
+    let mut all = 0;
     for reading in sample(overview, hosts) {
         let lost = reading.loss().pings().count_ones();
         all += lost;

@@ -40,7 +40,8 @@ impl PauseWait {
 
 #[test]
 fn repeated_pauses_do_not_extend_the_wait() {
-    let (mut pause, classes) = (PauseWait::new(BootTime(0)), [Class::default()]);
+    let mut pause = PauseWait::new(BootTime(0));
+    let classes = [Class::default()];
     let mut seconds = vec![5, 60, 66, 67, 100, 130];
     seconds.retain(|second| pause.waits(&classes, BootTime(second * 1_000_000_000)));
     assert_eq!(seconds, [60, 66, 100]);

@@ -81,7 +81,8 @@ impl SavedPaths {
                 baseline.usual().map(|_| (fleet.key_of(target), baseline.to_bits()))
             });
             self.baselines = learnt.collect();
-            (self.time, self.sampled) = (time, delays.last_sample);
+            self.time = time;
+            self.sampled = delays.last_sample;
         }
         self
     }

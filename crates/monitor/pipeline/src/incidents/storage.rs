@@ -106,7 +106,8 @@ pub struct IncidentReading {
 impl IncidentReading {
     pub async fn start(folder: &Path) -> Self {
         let paths = [FILE.name, register_file::NAME].map(|name| folder.join(name));
-        let (folder, archive_folder) = (folder.to_owned(), folder.to_owned());
+        let archive_folder = folder.to_owned();
+        let folder = folder.to_owned();
         let read_open = move || {
             let mut open = open_file::read(&folder);
             if let Some((open, register)) = open.as_mut().zip(register_file::read(&folder)) {
@@ -201,7 +202,8 @@ impl IncidentStorage {
         let writer = Worker::start("incident-store", Duration::ZERO, move |inbox| {
             threads::yield_to_probers();
             let failures = FailureLog::new(&MESSAGES);
-            let (mut file, mut journal) = (OpenFile::default(), None);
+            let mut file = OpenFile::default();
+            let mut journal = None;
             for Batch { register, open, outline, mut ended } in supervisor::messages(&inbox) {
                 let max_bytes = max_archive_bytes.get().copied().unwrap_or(u64::MAX);
                 // After a crash in between, an incident that is in both files has ended.
@@ -264,7 +266,8 @@ impl IncidentStorage {
         if self.is_writing {
             return false;
         }
-        let (open, paths) = (tracker.open(), paths());
+        let open = tracker.open();
+        let paths = paths();
         let is_same = std::mem::replace(&mut self.revision, tracker.revision()) == self.revision;
         if is_same
             && !tracker.is_counting()

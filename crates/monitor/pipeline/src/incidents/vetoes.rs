@@ -30,8 +30,10 @@ pub struct UnsignedVetoes {
 impl UnsignedVetoes {
     /// Shares this monitor's evidence, and puts the majority's verdicts into `overview`.
     pub fn overrule(&mut self, overview: &mut Overview<'_>) {
-        let (boards, fleet) = (&overview.own.live.extensions, &overview.fleet);
-        let (board, last) = (boards.board::<EvidenceBoard>(), std::mem::take(self));
+        let boards = &overview.own.live.extensions;
+        let fleet = &overview.fleet;
+        let board = boards.board::<EvidenceBoard>();
+        let last = std::mem::take(self);
         let mut verdicts = BTreeMap::new();
         for (key, host) in boards.board::<VetoBoard>().all() {
             let found = fleet.find_key(key);
@@ -83,7 +85,8 @@ fn evidence_of(
     host: VetoedHost,
     age: Duration,
 ) -> impl Iterator<Item = Evidence> + use<> {
-    let (class, opinion) = (reading.class, reading.opinion());
+    let class = reading.class;
+    let opinion = reading.opinion();
     let answers = class.pinged && (opinion.is_up() || opinion == State::Zombie);
     let probe_fails = answers && reading.missed() >= class.policy.dead_after;
     let beats_arrive = reading.services().any(|service| {

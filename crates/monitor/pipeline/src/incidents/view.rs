@@ -287,7 +287,8 @@ impl FleetView for LiveView<'_> {
     }
 
     fn is_unannounced_elsewhere(&self, host: TargetIndex) -> bool {
-        let (fleet, board) = (&self.overview.fleet, &self.live.incidents);
+        let fleet = &self.overview.fleet;
+        let board = &self.live.incidents;
         (fleet.target(host))
             .is_some_and(|target| board.is_unannounced_elsewhere(fleet.key_of(target)))
     }
@@ -379,7 +380,8 @@ impl FleetView for LiveView<'_> {
     }
 
     fn obstacle(&self, host: TargetIndex) -> Option<CauseFacts> {
-        let (target, verdict) = (self.overview.fleet.target(host)?, self.overview.verdict(host));
+        let target = self.overview.fleet.target(host)?;
+        let verdict = self.overview.verdict(host);
         let link = self.failed_link(host).map(|name| format!("{name} is down"));
         let class = self.overview.fleet.class_of(target);
         let on_the_way = link.or_else(|| self.obstacles.of_routes(target, class));
@@ -468,8 +470,10 @@ impl FleetView for LiveView<'_> {
 
 #[test]
 fn silence_is_measured_at_the_step_although_the_overview_is_newer() {
-    let (sample, host) = (heartprobe_live::testing::sample(), TargetIndex(0));
-    let (live, gray) = (&sample.live, GrayFailures::default());
+    let sample = heartprobe_live::testing::sample();
+    let host = TargetIndex(0);
+    let live = &sample.live;
+    let gray = GrayFailures::default();
     let unwatched = Unwatched::new(sample.metrics.clone(), None);
     // It dates from the machine's boot, long before the overview.
     let verdict = Verdict::new(State::Critical, &Cause::Missed(2), heartprobe_time::Moment(0));

@@ -194,7 +194,8 @@ impl Publisher {
                 if let Some(dead) = self.cause_of_zombie(target, now)
                     && (state == State::Zombie || self.is_zombie_to_some(target, now))
                 {
-                    (state, cause) = (State::Zombie, dead);
+                    state = State::Zombie;
+                    cause = dead;
                 }
             }
             TargetOrService::Target(_) => {}

@@ -17,7 +17,8 @@ impl Publisher {
         let Some(verdict) = verdict else {
             return Cause::Removed;
         };
-        let (fleet, state) = (&judged.fleet, verdict.state());
+        let fleet = &judged.fleet;
+        let state = verdict.state();
         let cause = number.cause(verdict, fleet, &judged.service_verdicts);
         let TargetOrService::Target(index) = number else {
             return cause;

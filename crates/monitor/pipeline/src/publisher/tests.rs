@@ -152,13 +152,15 @@ fn events_name_the_right_target_after_a_reload() {
         let events = std::iter::from_fn(|| events.try_recv().ok());
         let state = |state: Option<State>| state.map_or("none", State::name);
         let events = events.map(|event| {
-            let (from, to) = (state(event.from), state(event.to));
+            let from = state(event.from);
+            let to = state(event.to);
             format!("{}: {from} -> {to}, {}", event.subject, event.cause)
         });
         events.collect::<Vec<_>>()
     };
     let first = Report::Fleet(names([Some("a"), Some("b"), None]));
-    let (dead, up) = (opinion(0, State::Dead, 1), opinion(1, State::Up, 1));
+    let dead = opinion(0, State::Dead, 1);
+    let up = opinion(1, State::Up, 1);
     assert_eq!(
         told(&mut publisher, vec![first, dead, up]),
         [
@@ -274,7 +276,8 @@ fn publisher_with_200_dead_groups() -> Publisher {
 fn end_of_many_failures_is_published_without_a_further_verdict() {
     let mut publisher = publisher_with_200_dead_groups();
     publisher.publish(opinions(0..2_000, State::Up, 3));
-    let (live, (sender, messages)) = (publisher.live.clone(), mpsc::channel());
+    let live = publisher.live.clone();
+    let (sender, messages) = mpsc::channel();
     let thread = std::thread::spawn(move || publisher.run(&messages));
     let has_ended = (0..3_000).any(|_| {
         std::thread::sleep(Duration::from_millis(20));
@@ -302,7 +305,8 @@ fn many_failures_are_published_after_a_pause_and_at_the_end() {
     assert_eq!(shown_after(&mut publisher, 1), 199);
     publisher.publish(opinions(10..2_000, State::Up, 4));
     assert_eq!(shown_after(&mut publisher, 1), 199);
-    let (live, (_, closed)) = (publisher.live.clone(), mpsc::channel());
+    let live = publisher.live.clone();
+    let (_, closed) = mpsc::channel();
     publisher.run(&closed);
     assert!(live.published.mass_failures.load().is_empty());
 }

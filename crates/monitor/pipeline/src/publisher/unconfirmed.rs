@@ -40,7 +40,8 @@ impl Unconfirmed {
 
 #[test]
 fn silence_brings_up_a_new_host_but_never_a_dead_one() {
-    let (mut unconfirmed, mut now) = (Unconfirmed::default(), Moment(0));
+    let mut unconfirmed = Unconfirmed::default();
+    let mut now = Moment(0);
     assert!(unconfirmed.keeps(1, State::Pending, now) && unconfirmed.keeps(2, State::Dead, now));
     now = now + CONFIRM_TIME;
     assert!(!unconfirmed.keeps(1, State::Pending, now));

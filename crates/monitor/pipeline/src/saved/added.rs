@@ -40,7 +40,8 @@ impl AddedTargets {
     /// Adds the changes between two fleets; `None` if all counters must be saved instead.
     pub fn with(mut self, [old, new]: [&Fleet; 2]) -> Option<Self> {
         let changed = new.changes_since(old)?;
-        (self.format, self.changes) = (FILE.format, self.changes + changed.len());
+        self.format = FILE.format;
+        self.changes += changed.len();
         self.first_change.get_or_insert_with(Instant::now);
         (self.changes <= MAX_CHANGES).then(|| {
             let targets = changed.into_iter().filter_map(|number| new.target(number));

@@ -190,7 +190,8 @@ impl SavedCounters {
         let numbers = group_numbers(fleet);
         let mut sum =
             Received { rtt: vec![Histogram::default(); fleet.groups.len()], ..Received::default() };
-        let (mut series, mut groups) = (HashMap::new(), Vec::<(Arc<str>, _)>::new());
+        let mut series = HashMap::new();
+        let mut groups = Vec::<(Arc<str>, _)>::new();
         for record in self.records().flatten() {
             match record {
                 Record::Start { is_complete, .. } => {
@@ -230,7 +231,8 @@ impl SavedCounters {
     ) -> Vec<bool> {
         let mut targets = TargetFinder { fleet, next: TargetIndex(0), label: String::new() };
         let mut is_known = vec![false; fleet.targets.len()];
-        let (mut target, mut count) = (None, 0);
+        let mut target = None;
+        let mut count = 0;
         for (group, record) in self.target_records(has_verdicts) {
             if let Record::Target(_, name, _) = record {
                 target = targets.find(&group, name).filter(|&index| is_wanted(index));
@@ -285,13 +287,15 @@ impl SavedCounters {
     /// Returns the records about targets and services as they count in this run, each with the name of its group. Without
     /// verdicts nobody knows who was alive, and services are pending until their next beat.
     fn target_records(&self, has_verdicts: bool) -> impl Iterator<Item = (Arc<str>, Record<'_>)> {
-        let (mut groups, mut group) = (Vec::<Arc<str>>::new(), None);
-        let (mut is_complete, mut convert) = (false, None);
+        let mut groups = Vec::<Arc<str>>::new();
+        let mut group = None;
+        let mut is_complete = false;
+        let mut convert = None;
         self.records().flatten().filter_map(move |mut record| {
             match &mut record {
                 Record::Start { time, offset, is_complete: all, .. } => {
-                    (is_complete, convert) =
-                        (*all, has_verdicts.then(|| by_this_clock(*time, *offset)));
+                    is_complete = *all;
+                    convert = has_verdicts.then(|| by_this_clock(*time, *offset));
                     return None;
                 }
                 Record::Group(name, ..) => {
@@ -370,7 +374,8 @@ impl TargetFinder<'_> {
         let found = if is_next {
             self.next
         } else {
-            let (group, target) = (group.clone(), name.into());
+            let group = group.clone();
+            let target = name.into();
             self.fleet.find(&TargetId { group, target })?
         };
         self.next = TargetIndex(found.0 + 1);

@@ -78,7 +78,8 @@ impl StateSaver {
         let failures = FailureLog::new(&MESSAGES);
         loop {
             sleep(VERDICTS_INTERVAL).await;
-            let (sequence, started) = (live.events.sequence(), Instant::now());
+            let sequence = live.events.sequence();
+            let started = Instant::now();
             // Before the first fleet is probed, the file has what the last run knew.
             if !live.observed.probers.is_ready()
                 || saved.0 == sequence && saved.1.elapsed() < REFRESH_INTERVAL

@@ -112,14 +112,16 @@ impl Run {
 
     /// A service hears a beat, as the prober notes it.
     fn beat(&self, service: u32, seq: u32, at: Moment) {
-        let (live, index) = (self.live(), ServiceIndex(service));
+        let live = self.live();
+        let index = ServiceIndex(service);
         let beat = Message { boot: 5, ..Message::beat(service.into(), 7, seq, 9, at.0) };
         live.observed.sessions.row(live.observed.table.rows(), index).open_session(&beat, at.0);
         (live.observed.sessions).remember(index, 9, &SessionDetails::default().into());
     }
 
     fn counts(&self, target: u32) -> TargetCounts {
-        let (target, live) = (TargetIndex(target), self.live());
+        let target = TargetIndex(target);
+        let live = self.live();
         live.observed.target_states.counts(live.observed.table.rows(), target)
     }
 }
@@ -414,7 +416,8 @@ proptest! {
             let live = last.live();
             for (name, &(counts, sum, beats)) in (0..).zip(&expected) {
                 prop_assert_eq!(last.counts(name), counts);
-                let (states, target) = (&live.observed.target_states, TargetIndex(name));
+                let states = &live.observed.target_states;
+                let target = TargetIndex(name);
                 prop_assert_eq!(states.scheduled(target), counts.pings);
                 prop_assert_eq!(states.scheduled_missed(target), counts.late);
                 let rtt = live.observed.rtt_histograms.get(TargetIndex(name));

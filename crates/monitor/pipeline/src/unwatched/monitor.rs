@@ -71,7 +71,8 @@ type Lists = BTreeMap<ListId, ReadResult>;
 fn discovery(metrics: &MonitorMetrics, lists: &Lists) -> BTreeMap<FaultSubject, String> {
     let mut errors: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (id, read) in lists {
-        let (group, source) = (&id.0, id.1.display().to_string());
+        let group = &id.0;
+        let source = id.1.display().to_string();
         let skipped = metrics.files.skipped(id).1;
         for (condition, title, error) in [
             ("unreadable", "may lack targets", read.error.as_ref()),

@@ -31,7 +31,8 @@ impl Namesakes {
 }
 
 fn describe(snapshot: &Snapshot<'_>, now: Moment) -> Option<String> {
-    let (fleet, sessions) = (&snapshot.fleet, &snapshot.live.observed.sessions);
+    let fleet = &snapshot.fleet;
+    let sessions = &snapshot.live.observed.sessions;
     if fleet.shared_names().is_empty() {
         return None;
     }

@@ -34,8 +34,10 @@ impl RenamedHosts {
 }
 
 fn find(snapshot: &Snapshot<'_>) -> Vec<TargetIndex> {
-    let (fleet, observed) = (&snapshot.fleet, &snapshot.live.observed);
-    let (checks, sessions) = (observed.table.hosts(), &observed.sessions);
+    let fleet = &snapshot.fleet;
+    let observed = &snapshot.live.observed;
+    let checks = observed.table.hosts();
+    let sessions = &observed.sessions;
     let targets = (0..fleet.targets.len() as u32).map(TargetIndex);
     let by_pongs = targets
         .filter(|&target| checks[target].other_name().is_some() && fleet.target(target).is_some());
@@ -55,7 +57,8 @@ fn find(snapshot: &Snapshot<'_>) -> Vec<TargetIndex> {
 }
 
 fn describe(snapshot: &Snapshot<'_>) -> Option<String> {
-    let (fleet, hosts) = (&snapshot.fleet, find(snapshot));
+    let fleet = &snapshot.fleet;
+    let hosts = find(snapshot);
     let subject = match hosts.len() {
         0 => return None,
         1 => "1 host answers under a new name".to_owned(),

@@ -34,8 +34,9 @@ impl StaleAddresses {
         now: Moment,
         time: u64,
     ) -> Vec<Finding> {
-        let (fleet, incidents, settings) =
-            (&overview.fleet, live.incidents.current(), live.incidents.settings.load());
+        let fleet = &overview.fleet;
+        let incidents = live.incidents.current();
+        let settings = live.incidents.settings.load();
         self.follow_names(live, fleet, now);
         let open = incidents
             .open
@@ -60,7 +61,8 @@ impl StaleAddresses {
             let has = |name: &str, value: &str| fleet.label_of(target, name) == Some(value);
             let known =
                 open.iter().find(|(_, labels)| labels.iter().all(|(name, value)| has(name, value)));
-            let (id, verdict) = (known.map_or(&*free, |entry| entry.0), overview.verdict(host));
+            let id = known.map_or(&*free, |entry| entry.0);
+            let verdict = overview.verdict(host);
             let finding = findings.entry(id).or_insert_with(|| {
                 let group = [("group".into(), fleet.group_of(target).name.clone())];
                 let name = format!("{}/{}", group[0].1, target.label());

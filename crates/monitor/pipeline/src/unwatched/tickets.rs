@@ -62,7 +62,8 @@ mod tests {
     use super::*;
 
     fn fault(group: impl std::fmt::Display) -> Fault {
-        let (id, title) = (group.to_string(), format!("group {group} has no targets"));
+        let id = group.to_string();
+        let title = format!("group {group} has no targets");
         Fault {
             cause: "empty".into(),
             text: id.clone(),

@@ -51,7 +51,8 @@ pub(super) fn effects_on(overview: &Overview<'_>, index: TargetIndex) -> Vec<Act
         let since = overview.time(verdict.since()).duration_since(UNIX_EPOCH);
         Some(since.ok()?.as_millis() as u64).filter(|_| !verdict.state().is_up())
     };
-    let (id, extensions) = (fleet.id_of(target), overview.own.live.extensions.all());
+    let id = fleet.id_of(target);
+    let extensions = overview.own.live.extensions.all();
     let effects = extensions.iter().flat_map(|one| one.effects_on(&id, &down_since));
     effects.collect()
 }

@@ -136,7 +136,8 @@ async fn get_votes(
     Query(wanted): Query<VotesQuery>,
 ) -> Result<Response, Problem> {
     let reader = reader(&shared)?;
-    let (mut targets, mut asked) = (Vec::new(), Vec::new());
+    let mut targets = Vec::new();
+    let mut asked = Vec::new();
     {
         // Also what only other monitors observe.
         let overview = shared.web.exporter.live.overview();

@@ -212,9 +212,11 @@ fn scan(overview: &Overview<'_>, filter: &DelayFilter) -> Result<DelayReport, Pr
         labels: labels.as_ref(),
         ..TargetMatcher::default()
     };
-    let (mut targets, mut total) = (0, Samples::default());
+    let mut targets = 0;
+    let mut total = Samples::default();
     let mut groups = vec![Samples::default(); fleet.groups.len()];
-    let (mut slowest, mut lossiest) = (Worst::default(), Worst::default());
+    let mut slowest = Worst::default();
+    let mut lossiest = Worst::default();
     let topology = &overview.own.live.incidents.settings.load_full().topology;
     let is_level =
         |level: &String| labels.as_ref().is_some_and(|matchers| matchers.uses_label(level));
@@ -236,7 +238,8 @@ fn scan(overview: &Overview<'_>, filter: &DelayFilter) -> Result<DelayReport, Pr
         if !overview.maintenance.contains_key(&index)
             && let Some(reading) = overview.reading(index)
         {
-            let (rtt, loss) = (measures::rtt(&reading), measures::loss(&reading));
+            let rtt = measures::rtt(&reading);
+            let loss = measures::loss(&reading);
             groups[class.group as usize].add(rtt, loss);
             if let Some(zone) = zone {
                 zone.add(rtt, loss);
@@ -249,7 +252,8 @@ fn scan(overview: &Overview<'_>, filter: &DelayFilter) -> Result<DelayReport, Pr
     let groups = fleet.groups.iter().zip(groups);
     let groups = groups.filter(|(_, samples)| !samples.rtts.is_empty() || samples.loss_count > 0);
     let groups = groups.map(|(group, mut samples)| {
-        let (group, figures) = (group.name.to_string(), samples.figures());
+        let group = group.name.to_string();
+        let figures = samples.figures();
         total.merge(samples);
         GroupDelays { group, figures }
     });

@@ -254,11 +254,13 @@ async fn find(
     after: Option<EventCursor>,
     limit: usize,
 ) -> (Vec<PastEvent>, Result<Option<EventCursor>, Problem>) {
-    let (since, until) = (query.period().start, query.period().end);
+    let since = query.period().start;
+    let until = query.period().end;
     // Newer copies need not be read again. The minute allows for events that were recorded out of order.
     let last_copy = after.and_then(EventCursor::time_of_copy);
     let until = last_copy.map_or(until, |time| until.min(time.saturating_add(60_000)));
-    let (filter, has_additions) = (query.filter(), query.additions);
+    let filter = query.filter();
+    let has_additions = query.additions;
     let meant = filter.meant_targets(&shared.web.exporter.live.whole_fleet());
     let is_wanted = move |event: &PastEvent| {
         (since..until).contains(&event.time)
@@ -268,7 +270,8 @@ async fn find(
     };
     let live = &shared.web.exporter.live;
     let board = live.extensions.board::<history::HistoryBoard>();
-    let (mut recent, copied) = (live.whole_events().recent(), board.copied());
+    let mut recent = live.whole_events().recent();
+    let copied = board.copied();
     if query.additions && shared.web.history.is_some() {
         // In memory, each start of the monitor adds all targets. The disk has only true additions.
         recent.clear();

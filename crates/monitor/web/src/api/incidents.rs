@@ -172,7 +172,8 @@ async fn older(
     is_wanted: impl Fn(&Incident) -> bool + Send + 'static,
 ) -> Result<Vec<Arc<Incident>>, Problem> {
     let board = &shared.web.exporter.live.incidents;
-    let (current, folder) = (board.current(), board.folder.get().cloned());
+    let current = board.current();
+    let folder = board.folder.get().cloned();
     let Some(folder) = folder.filter(|_| current.ended().count() >= RECENT) else {
         return Ok(Vec::new());
     };
@@ -209,7 +210,8 @@ pub async fn find(
 /// Returns a notice if incidents that ended after `since` may have been dropped for lack of space.
 pub async fn describe_dropped(shared: &WebState, since: Option<u64>) -> Option<String> {
     let board = &shared.web.exporter.live.incidents;
-    let (since, folder) = (since?, board.folder.get()?.clone());
+    let since = since?;
+    let folder = board.folder.get()?.clone();
     // An answer from memory must not wait for the disk.
     if board.current().ended().nth(RECENT - 1)?.headline.ended < Some(since) {
         return None;
@@ -223,7 +225,8 @@ async fn list_incidents(
     Shared(shared): Shared<Arc<WebState>>,
     Query(filter): Query<IncidentFilter>,
 ) -> Result<Response, Problem> {
-    let (first, PageSize(limit)) = (filter.after.0 as usize, filter.limit);
+    let first = filter.after.0 as usize;
+    let PageSize(limit) = filter.limit;
     let since = filter.since.map(|since| since.0);
     // All open ones are among them, whatever the limit.
     let mut found =

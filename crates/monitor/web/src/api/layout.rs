@@ -51,8 +51,10 @@ pub(super) fn by_labels<'a>(
     targets: &mut dyn Iterator<Item = (TargetIndex, &'a Target)>,
     levels: &[String],
 ) -> Vec<Part> {
-    let (mut numbers, mut parts) = (BTreeMap::new(), Vec::new());
-    let (mut previous, mut number): (Option<&Target>, _) = (None, 0);
+    let mut numbers = BTreeMap::new();
+    let mut parts = Vec::new();
+    let mut previous: Option<&Target> = None;
+    let mut number = 0;
     for (index, target) in targets {
         // Neighbours usually share their labels.
         let has_same_labels =

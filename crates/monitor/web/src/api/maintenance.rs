@@ -140,7 +140,8 @@ async fn list_maintenance(
     Query(query): Query<PlannedQuery>,
 ) -> Response {
     let live = &shared.web.exporter.live;
-    let (windows, fleet) = (query.windows(&live.maintenance), live.whole_fleet());
+    let windows = query.windows(&live.maintenance);
+    let fleet = live.whole_fleet();
     let windows = with_targets(&windows, &mut TargetSearch::new(&fleet)).into_iter();
     let reports =
         windows.map(|(window, targets)| MaintenanceReport::new(window, &targets, &fleet, live));
@@ -330,7 +331,8 @@ async fn end_maintenance(
             format!("{} is in the configuration; remove it there and reload", window.series());
         return Err(Problem(StatusCode::CONFLICT, detail));
     }
-    let (added, now) = (live.maintenance.windows(), SystemTime::now());
+    let added = live.maintenance.windows();
+    let now = SystemTime::now();
     for &window in &windows {
         let series = added.iter().find(|series| query.planned && series.id == window.series());
         // Older monitors understand only the first entry.
@@ -373,7 +375,9 @@ fn what_remains(
     let maintained = maintenance.targets(fleet);
     let mut others = targets.iter().filter_map(|target| maintained.get(&TargetIndex(target)));
     let covered = others.next().map(|other| {
-        let (count, all, id) = (1 + others.count(), targets.len(), other.series());
+        let count = 1 + others.count();
+        let all = targets.len();
+        let id = other.series();
         format!("still in other maintenance, such as {id}: {count} of {all} hosts")
     });
     let upcoming = ended.repeat().map(|_| maintenance.upcoming(SystemTime::now()));

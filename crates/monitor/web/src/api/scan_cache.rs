@@ -58,7 +58,8 @@ mod tests {
     fn result_is_shared_until_it_expires_or_the_fleet_changes() {
         let [first, second] =
             [(); 2].map(|()| heartprobe_live::testing::sample().live.whole_fleet());
-        let (cache, start) = (ScanCache::default(), Instant::now());
+        let cache = ScanCache::default();
+        let start = Instant::now();
         let get = |fleet, key, micros, result: Result<u8, ()>| {
             let now = start + Duration::from_micros(micros);
             cache.get(fleet, key, now, || result).map(|value| *value)

@@ -112,10 +112,12 @@ async fn list_services(
         let is_last = name.is_some() && verdict.state().is_up();
         (i128::from(is_last) << 64) - i128::from(verdict.since().0)
     });
-    let (PageSize(limit), first) = (filter.limit, filter.after.0 as usize);
+    let PageSize(limit) = filter.limit;
+    let first = filter.after.0 as usize;
     let page = found.iter().skip(first).take(limit);
     let services = page.filter_map(|&(number, target)| {
-        let (id, report) = (fleet.id_of(target), ServiceReport::of(&overview, number)?);
+        let id = fleet.id_of(target);
+        let report = ServiceReport::of(&overview, number)?;
         let mut actions = effects_on(&overview, fleet.find(&id)?);
         actions
             .retain(|effect| (effect.service.as_ref()).is_none_or(|name| *name == report.service));

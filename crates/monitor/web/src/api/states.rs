@@ -203,8 +203,8 @@ impl LastStates {
 fn read(live: &Live, last: &LastStates, alphabet: Alphabet) -> FleetStates {
     let overview = live.overview();
     let fleet = &overview.fleet;
-    let (parts, all) =
-        (last.groups.get(fleet, || layout::by_group(fleet)), characters(&overview, alphabet));
+    let parts = last.groups.get(fleet, || layout::by_group(fleet));
+    let all = characters(&overview, alphabet);
     let heat = alphabet.heat.map(|heat| heat.characters(&overview, &last.heat));
     let known_dead = overview.count_by_group(overview.known_dead().map(|(index, _)| index));
     let groups = fleet.groups.iter().zip(parts.iter()).zip(known_dead);

@@ -38,7 +38,8 @@ fn pinged(hosts: &[Vec<u32>]) -> Server {
 /// Host 0 has never answered, 1 is slow, 2 jitters, 3 loses pings, and 4 was the slowest but died.
 fn mixed() -> Server {
     let server = pinged(&[vec![], vec![90, 90], vec![10, 30, 10], vec![1, 0, 0, 2], vec![1, 900]]);
-    let (states, dead) = (&server.exporter.live.observed.target_states, TargetIndex(4));
+    let states = &server.exporter.live.observed.target_states;
+    let dead = TargetIndex(4);
     let opinion = Opinion { state: State::Dead, beats: None };
     states.set(dead, states.get(dead), opinion);
     server

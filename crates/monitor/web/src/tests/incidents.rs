@@ -33,7 +33,8 @@ fn group_that_lacks_hosts_gets_advice_on_its_inventory() {
     let server = Server::start(crate::testing::groups());
     let mut shortage = incident("a");
     shortage.headline.scope = IncidentScope::label("group", "web");
-    (shortage.headline.rule, shortage.headline.total) = (Rule::MinUp, 0);
+    shortage.headline.rule = Rule::MinUp;
+    shortage.headline.total = 0;
     server.exporter.live.incidents.publish(vec![shortage.into()], Vec::new());
     let step = json(&server, "incidents/a")["first_step"].to_string();
     assert!(step.contains("inventory"), "{step}");

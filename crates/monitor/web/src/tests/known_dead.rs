@@ -107,7 +107,8 @@ fn incident_must_be_open_and_have_hosts() {
 #[test]
 fn silencing_an_incident_of_live_hosts_is_refused_or_says_what_will_not_page() {
     let mut server = Server::start(site(0));
-    let (live, mut slow) = (&server.exporter.live, incident("a"));
+    let live = &server.exporter.live;
+    let mut slow = incident("a");
     let fleet = live.whole_fleet();
     slow.keys = [fleet.key_of(fleet.target(TargetIndex(4)).unwrap())].into();
     live.incidents.publish(vec![slow.into()], Vec::new());

@@ -20,7 +20,8 @@ fn each_series_is_in_exactly_one_part() {
 
 #[test]
 fn scrapes_of_details_do_not_use_up_the_end_of_an_incident() {
-    let (sample, mut ended) = (sample(), incident("ended"));
+    let sample = sample();
+    let mut ended = incident("ended");
     ended.headline.ended = Some(heartprobe_os::clock::unix_millis() - 3_600_000);
     sample.live.incidents.publish(Vec::new(), vec![ended.into()]);
     for (part, is_kept) in [(ScrapePart::Details, true), (ScrapePart::Alerts, false)] {

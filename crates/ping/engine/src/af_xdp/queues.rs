@@ -86,7 +86,8 @@ pub fn open_queues(
     mac: [u8; 6],
     wanted: usize,
 ) -> Result<Vec<TransmitQueue>, QueueError> {
-    let (mut queues, mut failure) = (Vec::new(), QueueError::Taken);
+    let mut queues = Vec::new();
+    let mut failure = QueueError::Taken;
     for number in 0..MAX_QUEUES {
         match open(interface, number, mac) {
             Ok(queue) => queues.push(queue),

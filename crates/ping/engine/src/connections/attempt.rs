@@ -176,7 +176,8 @@ impl Attempt {
         self.is_connected = false;
         let result = match next {
             Ok((connection, exchange)) if poller.add(&connection, token).is_ok() => {
-                (self.connection, self.exchange) = (connection, Some(Box::new(exchange)));
+                self.connection = connection;
+                self.exchange = Some(Box::new(exchange));
                 return None;
             }
             Ok(_) => ConnectionResult::Unsent,

@@ -168,7 +168,8 @@ impl<T> Dialer<T> {
         let queue = &mut self.queues[place];
         let token = (place as u64) << NUMBER_BITS | (queue.first + queue.entries.len() as u64);
         register(&self.poller, attempt.connection(), token)?;
-        let (stalled, attempt) = (self.stalled, Some(attempt));
+        let stalled = self.stalled;
+        let attempt = Some(attempt);
         queue.entries.push_back(Entry {
             tag,
             began,

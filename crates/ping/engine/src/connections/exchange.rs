@@ -169,7 +169,8 @@ impl Exchange {
         match reader.read(&self.query, bytes).transpose() {
             None => {}
             Some(result @ (Ok(_) | Err(Failure::Status(_) | Failure::BodyMismatch))) => {
-                (self.reader, self.result) = (None, Some(result));
+                self.reader = None;
+                self.result = Some(result);
             }
             Some(Err(failure)) => return Err(Stop::Failed(failure)),
         }

@@ -89,7 +89,8 @@ impl Redirects {
     ) -> Option<Result<(Connection, Exchange), ConnectionResult>> {
         let redirect = self.last.as_ref()?;
         // The first failure counts, because later addresses may be of a family without a route.
-        let (mut failure, is_first) = (None, self.is_pending);
+        let mut failure = None;
+        let is_first = self.is_pending;
         if is_first {
             let addresses = match &redirect.server {
                 Server::Address(ip) => std::slice::from_ref(ip),

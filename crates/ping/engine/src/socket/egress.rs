@@ -72,7 +72,8 @@ impl Egresses {
         let Some(place) = self.place(class) else {
             return Some(Via::default());
         };
-        let (known, now) = (&mut self.known[place], clock::monotonic());
+        let known = &mut self.known[place];
+        let now = clock::monotonic();
         if now >= known.valid_until {
             let via = known.look_up();
             if let Err(error) = &via
@@ -84,7 +85,8 @@ impl Egresses {
                     "cannot use source_interface {interface}: {error}; its pings count as unsent, not as missed"
                 );
             }
-            (known.via, known.valid_until) = (via.ok(), now + REFRESH);
+            known.via = via.ok();
+            known.valid_until = now + REFRESH;
         }
         known.via
     }

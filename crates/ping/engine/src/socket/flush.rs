@@ -32,7 +32,8 @@ impl SocketEngine {
         waited: &mut Duration,
         departures: &mut Vec<Departure>,
     ) {
-        let (mut next, mut full_sockets) = (0, 0);
+        let mut next = 0;
+        let mut full_sockets = 0;
         while next < self.channels[place].staged.len() {
             let sent = self.send_staged(place, full_sockets, next);
             match sent.as_ref().err().and_then(io::Error::raw_os_error) {
@@ -46,7 +47,8 @@ impl SocketEngine {
             let channel = &self.channels[place];
             // The ping with the error did not leave; those after it may.
             let count = *sent.as_ref().unwrap_or(&1);
-            let (pings, left) = (&channel.staged[next..next + count], sent.is_ok());
+            let pings = &channel.staged[next..next + count];
+            let left = sent.is_ok();
             departures.extend(pings.iter().map(|&(target, seq)| Departure {
                 target,
                 seq,
@@ -74,7 +76,8 @@ impl SocketEngine {
         if full_sockets == 0 {
             return channel.socket.send(&mut channel.outbox, from);
         }
-        let (port, probe) = (channel.ports[0], channel.probe);
+        let port = channel.ports[0];
+        let probe = channel.probe;
         // A raw socket has all identifiers, and so no siblings.
         if channel.ports.len() > 1 {
             while channel.spares.len() < full_sockets {

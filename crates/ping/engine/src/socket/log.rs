@@ -95,7 +95,8 @@ pub fn log_icmp_error(is_ipv6: bool, error: &io::Error) {
 /// Logs an ICMP error for a ping.
 pub fn log_rejection(rejection: &Rejection, probe: ProbeKind, times: u64) {
     let destination = shown(rejection.destination, probe);
-    let (advice, times) = (rejection.advice(), again(times));
+    let advice = rejection.advice();
+    let times = again(times);
     tracing::warn!(address = %destination, "pings to {destination} are rejected: {advice}{times}");
 }
 
@@ -107,7 +108,8 @@ pub fn log_forged(
     settings: &Settings,
     times: u64,
 ) {
-    let (source, times) = (shown(datagram.source, probe), again(times));
+    let source = shown(datagram.source, probe);
+    let times = again(times);
     let pong = verify(datagram, probe, table.rows(), settings).ok();
     let row = pong.and_then(|pong| table.rows().get(pong.target().get()));
     let Some((address, port)) = row.and_then(Row::address) else {
@@ -153,7 +155,8 @@ pub fn unusable_answer(
 
 /// Logs the source of such an answer.
 pub fn log_unusable(datagram: &ReceivedDatagram<'_>, probe: ProbeKind, cause: &str, times: u64) {
-    let (source, times) = (shown(datagram.source, probe), again(times));
+    let source = shown(datagram.source, probe);
+    let times = again(times);
     tracing::warn!(
         %source,
         "answers from {source} {cause}: they do not count. If that host is a target, give it another kind of probe{times}"

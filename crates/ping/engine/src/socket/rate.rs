@@ -35,7 +35,8 @@ impl SendRate {
 
 #[test]
 fn batches_begin_and_end_with_a_high_rate() {
-    let (mut rate, mut now) = (SendRate::default(), Moment(0));
+    let mut rate = SendRate::default();
+    let mut now = Moment(0);
     let batched_ticks = [10, 100, 100, 10, 10].map(|pings| {
         let is_batched = |_: &u32| {
             rate.add(pings, now);

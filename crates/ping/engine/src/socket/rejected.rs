@@ -23,7 +23,8 @@ const PROHIBITED: [u8; 3] = [9, 10, 13];
 
 /// Returns why a ping was rejected.
 pub fn reason(rejection: &Rejection) -> RejectionReason {
-    let (is_ipv6, kind) = (rejection.destination.is_ipv6(), rejection.icmp_type);
+    let is_ipv6 = rejection.destination.is_ipv6();
+    let kind = rejection.icmp_type;
     if kind == TIME_EXCEEDED[usize::from(is_ipv6)] {
         return RejectionReason::TtlExceeded;
     }
@@ -82,7 +83,8 @@ pub fn find(
         && message.epoch == settings.epoch
         && pinged == rejection.destination.ip()
         && row.is_open(message.seq);
-    let (by, reason) = (rejection.by?, reason(rejection));
+    let by = rejection.by?;
+    let reason = reason(rejection);
     is_ours.then(|| RejectedPing {
         target: TargetIndex(message.target),
         by: (!rejection.is_own || reason != RejectionReason::Host).then_some(by),

@@ -21,7 +21,8 @@ fn stamp_ping_waits_for_no_batch_with_ebpf() {
     for (row, class) in table.rows().iter().zip([0, 0, 0, 1, 1, 0, 0]) {
         row.assign(Some((address.ip().into(), address.port())), ClassIndex(class));
     }
-    let (mut targets, mut departures) = ((0..7).map(TargetIndex).collect(), Vec::new());
+    let mut targets = (0..7).map(TargetIndex).collect();
+    let mut departures = Vec::new();
     engine.send(table.rows(), &classes, &mut targets, &mut departures);
     let batches = departures.chunk_by(|one, next| one.at == next.at);
     assert_eq!(batches.map(<[_]>::len).collect::<Vec<_>>(), [3, 1, 1, 2]);

@@ -84,7 +84,9 @@ impl Session {
         for ((own, host), is_tc) in
             ends().into_iter().flat_map(|ends| [(ends, false), (ends, true)])
         {
-            (self.beat, self.key, self.is_tc) = (beat(11), keys()[0], is_tc);
+            self.beat = beat(11);
+            self.key = keys()[0];
+            self.is_tc = is_tc;
             let packet = self.beat.encode(&self.key);
             self.frame = TestFrame::new(host, (own.ip(), BEAT_PORT).into(), &packet);
             self.hop = Hop { macs: MACS, interface: InterfaceIndex(1), ..Hop::default() };
@@ -119,7 +121,8 @@ impl Session {
     }
 
     fn frame_of(&self, ack: Message) -> Vec<u8> {
-        let (own, host) = (self.frame.destination, self.frame.source);
+        let own = self.frame.destination;
+        let host = self.frame.source;
         let frame = TestFrame {
             macs: MACS,
             vlan: self.frame.vlan.clone(),
@@ -137,7 +140,8 @@ fn routine_beat_gets_the_bytes_that_the_socket_would_send() {
     let detailed = beat(11).ack_expecting(PERMIT.interval, PERMIT.timeout);
     session.each(|session| assert_eq!(session.deliver(), Some(session.frame_of(detailed))));
     session.each(|session| {
-        (session.beat, session.key) = (beat(11).with_ack(true), keys()[1]);
+        session.beat = beat(11).with_ack(true);
+        session.key = keys()[1];
         session.kernel.table.hosts()[1].set_beat_key(Some(session.key.fingerprint()));
         assert_eq!(session.deliver(), Some(session.frame_of(session.beat.ack())));
         assert_eq!(session.row(1).newest_beat().seq, 11);
@@ -150,7 +154,8 @@ fn routine_beat_gets_the_bytes_that_the_socket_would_send() {
     });
     // At TC, a tag that is still in the frame is a second one.
     session.each(|session| {
-        (session.frame.vlan, session.hop.vlan) = (vec![0x8100], 7);
+        session.frame.vlan = vec![0x8100];
+        session.hop.vlan = 7;
         assert_eq!(session.deliver(), (!session.is_tc).then(|| session.frame_of(detailed)));
     });
     assert_eq!(session.kernel.counters().fates().beats[BeatFate::Ok as usize], 12);

@@ -148,7 +148,8 @@ fn services_are_found_in_pages_that_are_added_later() {
     // The identity moves from one part of the directory to another, in both directions.
     for service in [0, services - 1, 5_000] {
         let size = FleetSize { services: service + 1, ..FleetSize::default() };
-        let (pages, index) = (monitor.kernel.pages(), RowIndex(1 + service));
+        let pages = monitor.kernel.pages();
+        let index = RowIndex(1 + service);
         pages.grow(size).unwrap();
         let row = &monitor.table.rows()[index];
         row.assign_service(WHO);
@@ -209,7 +210,8 @@ fn merged_messages_pass_unless_they_are_forged() {
         let beats_at = (monitor_at.ip(), BEAT_PORT).into();
         let pair =
             |to, message: Message, key| merged(&TestFrame::new(host, to, &message.encode(key)));
-        let (keys, wrong_key) = (keys(), Key::from_bytes([9; 16]));
+        let keys = keys();
+        let wrong_key = Key::from_bytes([9; 16]);
         let counts = || (monitor.kernel.counters().fates().fates, monitor.beats());
         let before = counts();
         let pong = Message::ping(0, 1, EPOCH, 1).pong(0, 0, 0, 0);

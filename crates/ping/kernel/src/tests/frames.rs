@@ -187,7 +187,8 @@ pub fn assert_limited<const N: usize>(
     flood(program, frame);
     let mut after = counts();
     let dropped = after[fate] - before[fate];
-    let (fewest, all) = (u64::from(FLOOD / 2), u64::from(FLOOD));
+    let fewest = u64::from(FLOOD / 2);
+    let all = u64::from(FLOOD);
     assert!((fewest..=all).contains(&dropped), "{dropped} dropped: {frame:02x?}");
     if before == [0; N] {
         assert!(dropped < all, "a little passes");

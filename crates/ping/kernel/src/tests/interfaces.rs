@@ -45,7 +45,8 @@ fn xdp_is_native_if_the_driver_supports_it() {
 #[test]
 #[ignore = "needs root"]
 fn another_program_is_not_replaced() {
-    let (mut first, mut second) = (kernel(), kernel());
+    let mut first = kernel();
+    let mut second = kernel();
     in_namespace(move || {
         for want in [XdpMode::Auto, XdpMode::Generic] {
             first.attach("lo", want).unwrap();
@@ -157,8 +158,8 @@ fn veth_pair() {
 
 /// Pings over IPv4 and IPv6, from a socket at one end to the program at the other, and back. Without a mode, TC receives.
 fn round_trips(want: Option<XdpMode>) {
-    let (mut monitor, mut host) =
-        (Kernel::load(sizes(2, 1, 1)).unwrap(), ReflectKernel::load().unwrap());
+    let mut monitor = Kernel::load(sizes(2, 1, 1)).unwrap();
+    let mut host = ReflectKernel::load().unwrap();
     monitor.set_settings(&settings(2)).unwrap();
     let class =
         ProbePolicy { timeout_ns: u32::MAX, late_after_ns: u32::MAX, ..ProbePolicy::default() };

@@ -55,7 +55,8 @@ impl<'a> IpPacket<'a> {
         let (header, length, protocol, ttl, source) = match (ether_type, version) {
             (0x0800, 4) => {
                 let header = usize::from(ip[0] & 0xf) * 4;
-                let (all, fragment) = (word(ip, 2)?, word(ip, 6)?);
+                let all = word(ip, 2)?;
+                let fragment = word(ip, 6)?;
                 if header < 20 || fragment & 0x3fff != 0 {
                     return None;
                 }

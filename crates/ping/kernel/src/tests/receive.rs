@@ -224,7 +224,8 @@ fn clock_is_known_only_from_pongs_with_times() {
     for target in 0..2 {
         let row = monitor.row(target);
         let clock = &monitor.table.clocks()[target];
-        let (first, second) = (row.open(), row.open());
+        let first = row.open();
+        let second = row.open();
         let told = |received, sent, seq| Message { received, sent, ..pong(target, seq, 1_000_000) };
         let wall = 1_790_000_000_000_000_000;
         for (seq, times, expected) in [
@@ -288,7 +289,8 @@ fn signed_pongs_are_consumed_and_counted_by_fate() {
 #[ignore = "needs root"]
 fn pong_of_another_host_does_not_count() {
     let monitor = PongReceiver::new();
-    let (row, check) = (monitor.row(1), &monitor.table.hosts()[1]);
+    let row = monitor.row(1);
+    let check = &monitor.table.hosts()[1];
     check.set_expected(7);
     for (session, counts) in [(8, true), (7, true), (8, false), (0, true), (7, true)] {
         let message = Message { session, ..pong(1, row.open(), 0) };

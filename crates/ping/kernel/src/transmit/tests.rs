@@ -158,7 +158,8 @@ fn pings_are_right(mut monitor: PingSender, probe: ProbeKind) {
                 assert!((before..=after).contains(&message.time));
                 assert_eq!(message, Message::ping(target, 1, EPOCH, message.time));
 
-                let (row, settings) = (&monitor.table.rows()[target as usize], settings(2));
+                let row = &monitor.table.rows()[target as usize];
+                let settings = settings(2);
                 let way = monitor.kernel.hops().get(HopIndex(number)).unwrap();
                 let ping = PingFrame::new(row, probe, &way, &settings).unwrap();
                 let mut frame = [0xa5; LONGEST_FRAME];
@@ -281,7 +282,8 @@ impl Pair {
 
     /// Runs `test` over such a pair with so many rows, in a namespace of its own. The pump is a CPU's, or free.
     fn with(rows: u32, cpu: Option<u32>, test: impl FnOnce(Self) + Send + 'static) {
-        let (monitor, host) = (PingSender::new(rows), ReflectKernel::load().unwrap());
+        let monitor = PingSender::new(rows);
+        let host = ReflectKernel::load().unwrap();
         in_namespace(move || {
             let pair = Self::new(monitor, host, cpu);
             match pair.transmitter.check_live_frames() {
@@ -319,7 +321,8 @@ impl Pair {
         &mut self,
         targets: &[TargetIndex],
     ) -> (Vec<Departure>, Vec<TargetIndex>, Result<(), TransmitError>) {
-        let (mut departures, mut rest) = (Vec::new(), Vec::new());
+        let mut departures = Vec::new();
+        let mut rest = Vec::new();
         let result = self.transmitter.send(self.interface, targets, &mut rest, |departure| {
             departures.push(departure);
         });
@@ -343,7 +346,9 @@ fn each_target_is_pinged_once() {
         // One that has no next hop is amid the others.
         due.insert(1_234, TargetIndex(TARGETS));
         for round in 1..=3 {
-            let (mut left, mut untouched, mut due) = (Vec::new(), Vec::new(), due.clone());
+            let mut left = Vec::new();
+            let mut untouched = Vec::new();
+            let mut due = due.clone();
             // Where this machine is busy the other end's queue may be full: what it dropped is told, and sent again.
             while !due.is_empty() {
                 let (departures, rest, _) = pair.send(&due);

@@ -30,7 +30,8 @@ impl PartialLinkDown {
     }
 
     pub fn set_hidden_targets(&self, prober: u8, has_any: bool) {
-        let (probers, bit) = (&self.probers_with_hidden_targets, 1 << prober);
+        let probers = &self.probers_with_hidden_targets;
+        let bit = 1 << prober;
         if has_any {
             probers.fetch_or(bit, Relaxed);
         } else {

@@ -52,7 +52,8 @@ mod tests {
 
     #[test]
     fn death_waits_for_a_later_check_but_not_for_ever() {
-        let (silent, found) = (Silent::Target(TargetIndex(1)), Moment(100));
+        let silent = Silent::Target(TargetIndex(1));
+        let found = Moment(100);
         let mut deaths = PendingDeaths::default();
         assert!(!deaths.defer(silent, found), "nobody checks");
         deaths.checked = Some(Moment(99));

@@ -128,7 +128,8 @@ impl Parents<'_> {
         let class = &self.context.fleet.classes[class_index.get()];
         let dead_after = class.policy.dead_after;
         let states = &self.context.observed.target_states;
-        let (pings, opinion) = (states.get(parent), states.opinion(parent));
+        let pings = states.get(parent);
+        let opinion = states.opinion(parent);
         if opinion.state == State::Dead {
             return ParentState::Down;
         }

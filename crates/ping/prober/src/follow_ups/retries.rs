@@ -180,7 +180,9 @@ impl Retries {
             scheduled = scheduled.min(MAX_RATE_BEHIND);
         }
         self.budget.refill(scheduled, context.share.of, now);
-        let (mut first, mut urgent, mut early) = (Vec::new(), Vec::new(), Vec::new());
+        let mut first = Vec::new();
+        let mut urgent = Vec::new();
+        let mut early = Vec::new();
         for _ in 0..MAX_PER_TURN {
             let Some(series) = self.pop_due(now) else {
                 break;

@@ -129,7 +129,8 @@ impl LossySubnets {
         deadline: Moment,
     ) {
         let row = context.row(target);
-        let (subnet, answered) = (Subnet::of(row), row.pong().0);
+        let subnet = Subnet::of(row);
+        let answered = row.pong().0;
         self.held.entry(subnet).or_default().push(Held { target, extra, answered, deadline });
         self.deadlines.push(Reverse((deadline, subnet)));
     }
@@ -145,7 +146,8 @@ impl LossySubnets {
             return Released::default();
         }
         prefetch(&context.observed, scheduled.iter().copied());
-        let (mut due, mut neighbours) = (Vec::new(), HashSet::default());
+        let mut due = Vec::new();
+        let mut neighbours = HashSet::default();
         let mut subnets = HashMap::default();
         for &target in scheduled {
             let subnet = Subnet::of(context.row(target));

@@ -318,7 +318,8 @@ impl Witnesses {
         address: Address,
         now: Moment,
     ) -> bool {
-        let (observed, fleet) = (&context.observed, &context.fleet);
+        let observed = &context.observed;
+        let fleet = &context.fleet;
         let row = &observed.table.rows()[index];
         let is_other = |(other, _): (Address, u16)| {
             let [own, other] = [address, other].map(Address::ip);
@@ -354,7 +355,8 @@ impl Witnesses {
         let request = request.filter(|known| known.is_open && known.to == report.witness)?;
         request.is_open = false;
         context.metrics.count_witness(report.result.name());
-        let (target, witness) = (request.target, request.witness);
+        let target = request.target;
+        let witness = request.witness;
         // A target that has answered since needs no witness.
         let testimony = self.missed.get_mut(&target)?;
         let fleet = &context.fleet;

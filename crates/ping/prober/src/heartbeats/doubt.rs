@@ -123,7 +123,8 @@ impl Heartbeats {
             return false;
         };
         let row = sessions.row(rows, number);
-        let (last, is_unheard) = (row.newest_beat(), known.epoch == 0);
+        let last = row.newest_beat();
+        let is_unheard = known.epoch == 0;
         let is_bound = known.beats_from == BeatsFrom::Target && known.claim() != Some(Claim::Later);
         if is_bound || !is_unheard && !known.is_late(last, now) {
             return false;
@@ -133,8 +134,10 @@ impl Heartbeats {
                 return false;
             };
             let other_row = sessions.row(rows, namesake);
-            let (newest, boot) = (other_row.newest_beat(), other_row.boot());
-            let (at, timeout) = (Moment(newest.at), other.policy_limits(newest.session).timeout);
+            let newest = other_row.newest_beat();
+            let boot = other_row.boot();
+            let at = Moment(newest.at);
+            let timeout = other.policy_limits(newest.session).timeout;
             let is_restarting = now < other.details.restart.until(newest.seq);
             let is_beating = is_restarting || now < at + timeout;
             // After a planned reboot, pongs carry the new boot before the service has started.

@@ -55,7 +55,8 @@ impl Heartbeats {
     /// Loads what [`Self::judge`] reads into the CPU's cache. The misses of many services then
     /// overlap, whereas those of one judgement follow each other.
     pub(crate) fn prefetch(&self, context: &Context, services: &[ServiceIndex]) {
-        let (table, sessions) = (&context.observed.table, &context.observed.sessions);
+        let table = &context.observed.table;
+        let sessions = &context.observed.sessions;
         for &service in services {
             let index = sessions.row_index(service);
             black_box((table.rows()[index].class(), table.clocks()[index].get()));
@@ -87,11 +88,13 @@ impl Heartbeats {
     ) -> Option<Judgement> {
         let observed = &*context.observed;
         let row = observed.sessions.row(observed.table.rows(), service);
-        let (before, newest) = (observed.sessions.state(service), row.newest_beat());
+        let before = observed.sessions.state(service);
+        let newest = row.newest_beat();
         self.get_mut(service)?.extend_hiding(before, now);
         let links = self.link_status(context, service, newest, now)?;
         let known = self.get(service)?;
-        let (target, is_new) = (known.target, known.is_unchecked(newest));
+        let target = known.target;
+        let is_new = known.is_unchecked(newest);
         let mut limits = known.limits(newest, before);
         limits.timeout += allowance_for_loss(context, known, limits);
         let has_failed = known.has_failed(newest);
@@ -151,7 +154,8 @@ impl Heartbeats {
         let is_from_peer = std::mem::take(&mut known.is_from_peer);
         known.forget_restart(before == State::Critical && after == State::Up, now);
         known.publish(service, &observed.sessions);
-        (known.is_hidden, known.is_newly_placed) = (is_hidden, false);
+        known.is_hidden = is_hidden;
+        known.is_newly_placed = false;
         if is_hidden {
             known.hidden = now;
         }

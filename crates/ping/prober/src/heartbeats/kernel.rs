@@ -12,9 +12,11 @@ impl Heartbeats {
         let Some(known) = self.get(service) else {
             return;
         };
-        let (table, sessions) = (&context.observed.table, &context.observed.sessions);
+        let table = &context.observed.table;
+        let sessions = &context.observed.sessions;
         let index = sessions.row_index(service);
-        let (row, check) = (&table.rows()[index], &table.hosts()[index]);
+        let row = &table.rows()[index];
+        let check = &table.hosts()[index];
         table.clocks()[index].set_beat_source(known.required_source().map(Into::into));
         check.set_beat_key(sessions.key(service).get().map(KeyId::get));
         let source = (self.known.view(table.rows(), sessions)).certain_source(service);

@@ -73,9 +73,11 @@ impl Heartbeats {
         newest: NewestBeat,
         now: Moment,
     ) -> Option<LinkStatus> {
-        let (known, outages) = (self.get(service)?, &context.outages);
+        let known = self.get(service)?;
+        let outages = &context.outages;
         store_interface(context, service, known, Moment(newest.at));
-        let (target, host) = (known.target, context.host_path(known.target));
+        let target = known.target;
+        let host = context.host_path(known.target);
         let (receiver, own_beat) = last_beat(context, service);
         let of_host =
             |heard| self.host_status(outages, known, &HostPath { heard, ..host }, receiver);
@@ -101,7 +103,8 @@ impl Heartbeats {
         host: &HostPath,
         now: Moment,
     ) -> Option<LinkStatus> {
-        let (known, outages) = (self.get_mut(service)?, &context.outages);
+        let known = self.get_mut(service)?;
+        let outages = &context.outages;
         let (receiver, own_beat) = last_beat(context, service);
         let vlan = vlan_of_beats(outages, known, host, receiver);
         let link = vlan.unwrap_or(receiver);
@@ -126,10 +129,12 @@ impl Heartbeats {
         if by_own_beat.is_ok() {
             return Some(by_own_beat);
         }
-        let (target, shares_link) = (known.target, known.shares_link);
+        let target = known.target;
+        let shares_link = known.shares_link;
         let [pong, beat] = self.host_heard(context, target);
         let heard = proof(beat).max(if shares_link { pong } else { Moment(0) });
-        let (known, vouched) = (self.get_mut(service)?, status(heard));
+        let known = self.get_mut(service)?;
+        let vouched = status(heard);
         if vouched.is_ok() && !std::mem::replace(&mut known.is_vouched_for, true) {
             known.hidden = known.hidden.max(heard);
         }

@@ -16,7 +16,8 @@ impl Heartbeats {
         rows: &[Row],
         sessions: &Sessions,
     ) -> Option<Report> {
-        let (identity, at) = (AgentNote::identity(message), arrival.at);
+        let identity = AgentNote::identity(message);
+        let at = arrival.at;
         let source = arrival.source.ip().to_canonical();
         let mut namesakes = self.owners.namesakes(identity).peekable();
         let service = if namesakes.peek().is_some() {

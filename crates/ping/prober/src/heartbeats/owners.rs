@@ -142,7 +142,8 @@ impl BeatOwners {
         }
         let target = LazyCell::new(|| self.target_of(host, services));
         let rank = |number: ServiceIndex| {
-            let (row, sessions) = (services.row(number), services.sessions);
+            let row = services.row(number);
+            let sessions = services.sessions;
             let is_known = row.identity() == identity || row.session() == beat.epoch;
             let known = services.get(number)?;
             let is_named = sessions.is_named(number);

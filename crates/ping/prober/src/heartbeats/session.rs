@@ -151,16 +151,20 @@ impl ServiceSession {
     /// were lost so far.
     pub(super) fn resume(&mut self, row: &Row, lost: u32, now: Moment) {
         let newest = row.newest_beat();
-        (self.first_seq, self.first_arrival) = (newest.seq, Moment(newest.at));
+        self.first_seq = newest.seq;
+        self.first_arrival = Moment(newest.at);
         self.settled = newest.seq;
-        (self.settling, self.settling_since) = (newest.seq, now);
+        self.settling = newest.seq;
+        self.settling_since = now;
         self.checked_seq = newest.seq;
         self.lost_before = lost;
         // The newest one has been counted.
         self.beats_before = row.received().wrapping_sub(1);
         if newest.at != 0 {
             let last = Moment(newest.at);
-            (self.begun, self.stricter_since, self.checked) = (last, last, last);
+            self.begun = last;
+            self.stricter_since = last;
+            self.checked = last;
             self.since = last;
             self.hidden = now;
         }
@@ -236,7 +240,8 @@ impl ServiceSession {
 
     /// Sets the policy at `now`. The sender asks for a session timeout of `asked` ms.
     pub(super) fn set_policy(&mut self, service: &Service, asked: u32, now: Moment) {
-        let (before, after) = (self.policy_limits(asked), service.policy.limits(asked));
+        let before = self.policy_limits(asked);
+        let after = service.policy.limits(asked);
         if after.timeout < before.timeout || after.overdue < before.overdue {
             self.stricter_since = now;
         }
@@ -334,7 +339,8 @@ impl ServiceSession {
         let duplicate = self.rare.edit().duplicate.get_or_insert_with(|| {
             Box::new(DuplicateSender { source, since: now, last: now, reported: false })
         });
-        (duplicate.source, duplicate.last) = (source, now);
+        duplicate.source = source;
+        duplicate.last = now;
         duplicate.reported |= now.since(duplicate.since) >= timeout;
         let current = self.arrival?.source;
         duplicate.reported.then_some([current, source])
@@ -388,9 +394,11 @@ impl ServiceSession {
             self.rare.edit().stray_until = Moment(0);
         }
         self.wants_acks = first.wants_ack();
-        (self.first_seq, self.first_arrival) = (first.seq, now);
+        self.first_seq = first.seq;
+        self.first_arrival = now;
         self.settled = first.seq;
-        (self.settling, self.settling_since) = (first.seq, now);
+        self.settling = first.seq;
+        self.settling_since = now;
         self.beats_before = row.received();
         self.lost_before = lost;
         if is_same || is_back {
@@ -422,7 +430,8 @@ impl ServiceSession {
             self.settled = last.seq;
         } else if now.since(self.settling_since) >= nanos(SETTLED) {
             self.settled = self.settling;
-            (self.settling, self.settling_since) = (last.seq, now);
+            self.settling = last.seq;
+            self.settling_since = now;
         }
     }
 

@@ -138,7 +138,8 @@ impl Sweep {
 
     /// Reads the rows that are due at `now`, and returns the services that must be judged.
     pub(super) fn advance(&mut self, context: &Context, now: Moment) -> Vec<ServiceIndex> {
-        let (sessions, rows) = (&context.observed.sessions, context.observed.table.rows());
+        let sessions = &context.observed.sessions;
+        let rows = context.observed.table.rows();
         let mut found = Vec::new();
         for _ in 0..self.take_due(now) {
             let service = ServiceIndex(self.position as u32);
@@ -156,7 +157,8 @@ impl Sweep {
             }
             self.position += 1;
             if self.position == self.expected.len() {
-                (self.position, self.passes) = (0, self.passes + 1);
+                self.position = 0;
+                self.passes += 1;
             }
         }
         found
@@ -164,7 +166,8 @@ impl Sweep {
 
     /// Returns how many rows have become due since the last call.
     fn take_due(&mut self, now: Moment) -> usize {
-        let (len, before) = (self.expected.len() as u128, self.advanced);
+        let len = self.expected.len() as u128;
+        let before = self.advanced;
         self.advanced = before.max(now);
         let rows_until = |at: Moment| u128::from(at.0) * len / PASS.as_nanos();
         (rows_until(self.advanced) - rows_until(before)).min(len) as usize

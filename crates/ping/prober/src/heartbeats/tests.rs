@@ -341,7 +341,8 @@ fn first_of_two_senders_counts_and_the_end_of_each_is_noticed() {
 
     let row = world.sessions.row(&world.rows, FIRST);
     let limits = service(0, NAMES[0]).policy.limits(0);
-    let (services, sessions) = (&mut world.services, &world.sessions);
+    let services = &mut world.services;
+    let sessions = &world.sessions;
     let watch = |services: &mut Heartbeats, second| {
         let now = Moment(second * SECOND);
         services.watch(FIRST, row, State::Up, limits, sessions, now);

@@ -116,7 +116,8 @@ impl Heartbeats {
             if let Some(known) = self.get_mut(number)
                 && known.next_check == moment
             {
-                (known.next_check, known.is_newly_placed) = (Moment(0), false);
+                known.next_check = Moment(0);
+                known.is_newly_placed = false;
                 return Some(number);
             }
         }

@@ -35,7 +35,8 @@ pub(super) fn record_result(context: &Context, flight: PingInFlight, result: Pin
     if !flight.is_scheduled {
         return;
     }
-    let (target, observed) = (flight.target, &context.observed);
+    let target = flight.target;
+    let observed = &context.observed;
     if result != PingResult::Unsent {
         observed.target_states.count_scheduled(target, result == PingResult::Missed);
     }
@@ -71,7 +72,8 @@ impl DeferredResults {
         }
         self.unsent.shrink();
 
-        let (overdue, observed) = (&mut self.overdue, &context.observed);
+        let overdue = &mut self.overdue;
+        let observed = &context.observed;
         overdue.extend(replies);
         while let Some(reply) = overdue.pop_front_if(|reply| reply.at + COUNT_DELAY <= judged_until)
         {

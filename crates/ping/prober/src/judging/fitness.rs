@@ -113,7 +113,8 @@ impl Fitness {
 
     /// Continues the search for any hidden target, because the sample can miss a few of many.
     fn find_hidden_target(&mut self, context: &Context) -> bool {
-        let (count, start) = (context.fleet.targets.len(), self.search_position);
+        let count = context.fleet.targets.len();
+        let start = self.search_position;
         let found = (start..start + count.min(MAX_SAMPLED))
             .map(|position| position % count)
             .find(|&index| is_hidden(context, index) == Some(true));
@@ -130,14 +131,16 @@ impl Fitness {
             self.linked = now;
         } else {
             // All targets of this prober may be dead.
-            let (shared, own) = (&context.observed.last_answered, self.answered);
+            let shared = &context.observed.last_answered;
+            let own = self.answered;
             self.answer(Moment(shared.fetch_max(own.0, Relaxed)));
         }
         // Replies prove a link that the routes do not name, as with nexthop objects or policy
         // routing. Its failure shows in pings that cannot be sent.
         let has_link = has_known_link || self.answered > self.linked;
         let all_work = has_known_link && context.links.iter().all(|link| link.works);
-        let (needed, outages) = (&mut self.needed, &context.outages);
+        let needed = &mut self.needed;
+        let outages = &context.outages;
         needed.retain(|&index| {
             let interface = outages.interface(index, &HostPath::default());
             interface.is_some_and(|interface| !interface.works || interface.is_lossy)
@@ -166,7 +169,8 @@ impl Fitness {
 
 /// Returns whether the monitor can receive nothing from a target; `None` for an unused index.
 fn is_hidden(context: &Context, index: usize) -> Option<bool> {
-    let (index, states) = (TargetIndex(index as u32), &context.observed.target_states);
+    let index = TargetIndex(index as u32);
+    let states = &context.observed.target_states;
     Some(if context.fleet.class_of(context.fleet.target(index)?).pinged {
         states.get(index).is_blind()
     } else {
@@ -177,7 +181,8 @@ fn is_hidden(context: &Context, index: usize) -> Option<bool> {
 fn are_most_targets_hidden(context: &Context) -> bool {
     let count = context.fleet.targets.len();
     let sample = (0..count).step_by(count / MAX_SAMPLED + 1);
-    let (mut sampled, mut hidden) = (0, 0);
+    let mut sampled = 0;
+    let mut hidden = 0;
     for is_hidden in sample.filter_map(|index| is_hidden(context, index)) {
         sampled += 1;
         hidden += u32::from(is_hidden);

@@ -58,7 +58,8 @@ mod tests {
 
     #[test]
     fn repeated_pauses_forget_misses_once_until_the_host_answers() {
-        let (table, now) = (Arc::new(Table::in_memory(1).unwrap()), Moment(0));
+        let table = Arc::new(Table::in_memory(1).unwrap());
+        let now = Moment(0);
         let mut prober = Prober::new(
             Arc::new(Observed::new(table, 1, 1)),
             Arc::new(MonitorMetrics::new()),
@@ -68,12 +69,14 @@ mod tests {
             now,
         );
         let host = Target { address: Some(([192, 0, 2, 1], 4862).into()), ..Target::default() };
-        let (target, class) = (TargetIndex(0), host.class);
+        let target = TargetIndex(0);
+        let class = host.class;
         let fleet = Fleet::of_group("g", vec![Some(host)]).succeed(&prober.context.fleet, &[]);
         let steps = difference(&prober.context.fleet, &fleet);
         prober.set_fleet(Arc::new(fleet), steps);
         prober.change(now);
-        let (good, miss) = (Outcome::Good, Outcome::Missed);
+        let good = Outcome::Good;
+        let miss = Outcome::Missed;
         let missed = [good, miss, miss, good, miss, miss, miss, miss].map(|outcome| {
             prober.judge(target, class, outcome, now);
             prober.forget_misses(Duration::from_mins(1), now);

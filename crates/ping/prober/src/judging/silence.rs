@@ -44,7 +44,8 @@ impl Prober {
 
     /// Judges a service and its host. `is_checked`: the links were read after its session ran out.
     fn judge_service(&mut self, service: ServiceIndex, now: Moment, is_checked: bool) {
-        let (context, heartbeats) = (&self.context, &mut self.heartbeats);
+        let context = &self.context;
+        let heartbeats = &mut self.heartbeats;
         let is_checked = is_checked || self.follow_ups.deaths.checked.is_none();
         let parents = self.follow_ups.parents(context);
         let Some(judged) = heartbeats.judge(context, parents, service, now, is_checked) else {
@@ -127,7 +128,8 @@ impl Prober {
         let observed = self.context.observed.clone();
         let row = &observed.table.rows()[target];
         let class = self.context.class(row);
-        let (dead_after, timeout) = (class.policy.dead_after, class.timeout.as_nanos() as u64);
+        let dead_after = class.policy.dead_after;
+        let timeout = class.timeout.as_nanos() as u64;
         let mut ping_state = observed.target_states.get(target);
         // It may have answered since, or have been removed.
         if ping_state.state == State::Dead

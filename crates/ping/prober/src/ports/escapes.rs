@@ -78,7 +78,8 @@ impl Escapes {
         if host.missed >= dead_after {
             return false;
         }
-        let (known, counts) = (self.of(host.target), reason != PingReason::Retry);
+        let known = self.of(host.target);
+        let counts = reason != PingReason::Retry;
         // The upper bound drops earlier silences, and pings that did not leave.
         let pings = u32::from(known.pings).clamp(1, unanswered) + u32::from(counts);
         known.pings = pings.try_into().unwrap_or(u16::MAX);
@@ -93,7 +94,8 @@ impl Escapes {
 
     /// Returns the other round of the last early escape, unless a ping has been missed since.
     pub(super) fn repeat_early(&mut self, host: Host<'_>) -> Option<u8> {
-        let (early, current) = (self.of(host.target).early.as_mut()?, host.row.round());
+        let early = self.of(host.target).early.as_mut()?;
+        let current = host.row.round();
         let at = early.rounds.iter().position(|&round| round == current)?;
         early.is_repeated = true;
         Some(early.rounds[1 - at])
@@ -112,7 +114,8 @@ impl Escapes {
     /// Returns the round that a target with one path used longest ago, because any recent port may
     /// have a stale session. `may_return`: trials will test the round that it leaves.
     pub(super) fn next_round(&mut self, host: Host<'_>, may_return: bool) -> u8 {
-        let (ports, current) = (self.ports, host.row.round());
+        let ports = self.ports;
+        let current = host.row.round();
         let known = self.of(host.target);
         let has_returned = current == known.first;
         known.newest = ports.next_round(if has_returned { known.newest } else { current });
@@ -128,7 +131,8 @@ impl Escapes {
 
 /// Returns whether a target changes its ports after `missed` pings in a row.
 fn is_due(missed: u32, paths: u8, class: &Class) -> bool {
-    let (paths, ports) = (u32::from(paths.max(1)), u32::from(PORTS));
+    let paths = u32::from(paths.max(1));
+    let ports = u32::from(PORTS);
     let dead_after = class.policy.dead_after;
     // The verdict would come before all paths are tried, so the first timed move must precede it.
     let is_hurried = (3..=paths).contains(&dead_after);
@@ -157,7 +161,8 @@ mod tests {
     fn recovery(paths: u8, interval: Duration, outage: Duration, idle: Duration) -> Duration {
         let ports = Ports { paths, ..Ports::default() };
         let class = Class { interval, ..Class::default() };
-        let (mut round, mut last_used) = (0, [None; PORTS as usize]);
+        let mut round = 0;
+        let mut last_used = [None; PORTS as usize];
         for seq in 1..100_000 {
             let now = interval * seq;
             let last = last_used[usize::from(ports.index(round, seq))].replace(now);

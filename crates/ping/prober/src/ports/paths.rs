@@ -56,7 +56,8 @@ impl Paths {
         reason: PingReason,
         unanswered: u32,
     ) -> (u8, bool) {
-        let (paths, mask) = (&mut self.targets[target.get()], self.count - 1);
+        let paths = &mut self.targets[target.get()];
+        let mask = self.count - 1;
         let turn = (paths.last_scheduled + 1) & mask;
         if unanswered == 0 {
             paths.answer(paths.last_sent);

@@ -136,7 +136,8 @@ impl Trials {
 
     pub(super) fn note_sent(&mut self, trial: PingInFlight) {
         if let Some(first) = self.all.get_mut(&trial.target) {
-            (first.last_ping, first.was_trial) = (trial.seq, true);
+            first.last_ping = trial.seq;
+            first.was_trial = true;
             // Its result sets the real time, unless a reload abandons the ping.
             first.next_trial = trial.at + PORT_REST;
         }

@@ -81,7 +81,8 @@ fn longest_queue(targets: u32, interval: u64, site: impl Fn(u32) -> bool, bits: 
     let per_packet = FRAME_BITS * 1000 * MS / bits;
     let mut schedule = Schedule::new();
     (0..targets).for_each(|target| schedule.set(TargetIndex(target), interval, Moment(0)));
-    let (mut idle_at, mut longest) = (0, 0);
+    let mut idle_at = 0;
+    let mut longest = 0;
     while let Some(now) = schedule.next_due().filter(|at| at.0 <= 2 * interval) {
         schedule.due(now, |target, _| {
             if site(target.0) {
@@ -189,7 +190,8 @@ proptest! {
         let mut schedule = Schedule::new();
         (0..count).for_each(|target| schedule.set(TargetIndex(target), 1000 * MS, Moment(0)));
         let round = (u64::from(count) * cost).max(1000) * MS;
-        let (mut now, mut last) = (0, vec![0; count as usize]);
+        let mut now = 0;
+        let mut last = vec![0; count as usize];
         let mut pings = last.clone();
         while now < 5 * round {
             let turn = now;

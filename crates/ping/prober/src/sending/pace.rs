@@ -46,7 +46,8 @@ impl Pace {
             return None;
         }
         self.ratio = passed as f64 / scheduled as f64;
-        (self.since, self.delay) = (now, delay);
+        self.since = now;
+        self.delay = delay;
         Some(self.ratio)
     }
 

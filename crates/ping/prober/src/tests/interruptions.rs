@@ -135,7 +135,8 @@ fn beat_that_an_overflow_took_may_come_again() {
 #[test]
 fn irregular_overflows_kill_no_healthy_service() {
     for seed in 0..60 {
-        let (mut draws, mut events) = (Draws(seed), Vec::new());
+        let mut draws = Draws(seed);
+        let mut events = Vec::new();
         let [longest, longest_break] = [(); 2].map(|()| draws.pick(&[500, 2_000, 8_000]));
         let mut from = 500;
         while from < 300_000 {

@@ -57,7 +57,8 @@ fn dying_site_leaves_retries_for_the_other_sites() {
     for (hosts, is_alive, dead) in [(1_024, survivors[0], 512), (2_560, survivors[1], 2_304)] {
         for (loss_percent, policer) in [(30, None), (0, Some(f64::from(hosts) / 5.0 * 0.7))] {
             let mut site = Site::new(hosts, Class { probe: Probe::Icmp, ..Class::default() });
-            (site.network.loss_percent, site.network.policer) = (loss_percent, policer);
+            site.network.loss_percent = loss_percent;
+            site.network.policer = policer;
             site.run(127);
             site.network.is_alive = is_alive;
             let during = site.run(17).false_deaths;
@@ -145,7 +146,8 @@ fn retries_and_confirming_pings_do_not_inflate_a_burst_of_loss() {
         let mut site = Site::new(1, Class { confirm_interval, ..every(Duration::from_secs(1)) });
         site.network.rtt = |second| (!(5..7).contains(&(second % 20))).then_some(1_000);
         site.run(102);
-        let (states, target) = (&site.network.observed.target_states, TargetIndex(0));
+        let states = &site.network.observed.target_states;
+        let target = TargetIndex(0);
         assert!(states.pings(target) > 110);
         assert_eq!((states.scheduled(target), states.scheduled_missed(target)), (100, 10));
     }

@@ -23,7 +23,8 @@ fn fail(plan: &Plan, host: &Host, now: u64, what: &str) -> ! {
     let second = now as f64 / SECOND as f64;
     let links = plan.links.iter().map(|link| format!("{link:?}"));
     let links = links.collect::<Vec<_>>().join("\n");
-    let (seed, has_default_route) = (plan.seed, plan.has_default_route);
+    let seed = plan.seed;
+    let has_default_route = plan.has_default_route;
     panic!(
         "seed {seed}: at {second} s, {what}\n{host:?}\n{links}\ndefault route: {has_default_route}"
     );
@@ -79,7 +80,9 @@ fn check_blame(machine: &Machine<'_>, host: &Host, now: u64) -> bool {
 fn play(seed: u64) -> [usize; 3] {
     let plan = Plan::draw(seed);
     let mut machine = Machine::new(&plan);
-    let (mut deaths, mut losses, mut pages) = (0, 0, 0);
+    let mut deaths = 0;
+    let mut losses = 0;
+    let mut pages = 0;
     for now in (SECOND..=END).step_by(STEP as usize) {
         machine.advance(now);
         for host in &plan.hosts {

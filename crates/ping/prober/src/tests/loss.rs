@@ -115,8 +115,8 @@ fn false_deaths_by_loss() {
             let figures: Figures =
                 sum_of(0..seeds, |seed| troubled(seed, &settings(retries), seconds, trouble));
             let hours = (seeds * u64::from(HOSTS) * seconds) as f64 / 3_600.0;
-            let (deaths, lasts) =
-                (figures.deaths, figures.dead_time as f64 / 1e9 / figures.deaths.max(1) as f64);
+            let deaths = figures.deaths;
+            let lasts = figures.dead_time as f64 / 1e9 / figures.deaths.max(1) as f64;
             eprintln!(
                 "{name}, retries {retries}: {deaths} deaths in {hours:.0} host-hours, for {lasts:.1} s each"
             );

@@ -220,7 +220,8 @@ impl<'a> World<'a> {
                         self.figures.dead_time +=
                             self.dead.remove(&target).map_or(0, |since| now - since);
                     }
-                    let (network, senders) = (&self.network, &self.senders);
+                    let network = &self.network;
+                    let senders = &self.senders;
                     self.oracle.judge(target, service, state, network, senders, times)?;
                 }
             }
@@ -360,7 +361,8 @@ impl<'a> World<'a> {
     /// Something is new about these hosts.
     fn reconsider(&mut self, of: impl Fn(u32) -> bool) -> Result<(), String> {
         let now = self.clock.now();
-        let (network, senders) = (&self.network, &self.senders);
+        let network = &self.network;
+        let senders = &self.senders;
         let hosts = self.scenario.hosts.iter().map(|host| host.number);
         for host in hosts.filter(|&host| of(host)) {
             self.oracle.reconsider(host, network, senders, now)?;

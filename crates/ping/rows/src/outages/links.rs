@@ -90,7 +90,8 @@ impl TrackedLink {
         let old = std::mem::replace(&mut self.interface, new.clone());
         self.interface.has_targets |= old.has_targets;
         if (old.works, old.carrier_changes) != (new.works, new.carrier_changes) {
-            (self.changed, self.settled) = (now, now + SETTLE);
+            self.changed = now;
+            self.settled = now + SETTLE;
         }
         if old.is_sound() {
             self.down = now;
@@ -103,7 +104,8 @@ impl TrackedLink {
     fn remove(&mut self, now: Moment) {
         let removed = Interface { works: false, is_lossy: false, ..self.interface.clone() };
         self.update(&removed, now);
-        (self.exists, self.changed) = (false, now);
+        self.exists = false;
+        self.changed = now;
     }
 }
 

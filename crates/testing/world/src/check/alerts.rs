@@ -146,7 +146,8 @@ impl Alert<'_> {
         // A verdict outlasts its outage until the next ping, so a page can follow a recovery.
         let quiet = truth.scenario.settings.resolve_after.saturating_sub(DETECTION / 2).max(1);
         for now in self.written..=time {
-            let (facts, last) = (truth.at(now), failing[failing.len() - 1]);
+            let facts = truth.at(now);
+            let last = failing[failing.len() - 1];
             if hosts == 0 || facts.has_amnesia {
                 return 0;
             }

@@ -49,7 +49,8 @@ pub fn hosts(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Set> {
 
 /// Returns the latest end of a backoff. A silent host counts as dead from one of the `pages` on.
 fn end(truth: &Truth<'_>, group: Set, start: Seconds, pages: &[Seconds]) -> Seconds {
-    let (mut last_death, length) = (start, truth.seconds.len() as Seconds);
+    let mut last_death = start;
+    let length = truth.seconds.len() as Seconds;
     let is_over = |&now: &Seconds| {
         if pages.contains(&now) || deaths(truth.at(now - 1), truth.at(now)) & group != 0 {
             last_death = now;

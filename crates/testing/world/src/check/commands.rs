@@ -25,7 +25,8 @@ pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>], commands: &Commands) -> Ve
     }
     let failed = |facts: &Facts| failed(truth, facts);
     for (number, order) in commands.failover.iter().enumerate() {
-        let (first, now) = (commands.failover[0].received, order.received);
+        let first = commands.failover[0].received;
+        let now = order.received;
         let steps = truth.seconds[..=now as usize].windows(2);
         let failures = steps.filter(|pair| failed(&pair[1]) & !failed(&pair[0]) != 0).count();
         let (promise, text) = match failures {

@@ -82,14 +82,17 @@ impl DeadlineSubject {
     ) -> Option<Violation> {
         let settings = truth.scenario.settings;
         let mut downtime = MinimumDowntime::default();
-        let (mut unlisted, mut booted) = (0, 0);
+        let mut unlisted = 0;
+        let mut booted = 0;
         let may_move = has(truth.scenario.readdressed_hosts(), self.host);
         // The earliest time at which the monitors can have seen the present trouble begin.
-        let (mut began, mut last_trouble) = (0, 0);
+        let mut began = 0;
+        let mut last_trouble = 0;
         for (now, facts) in (0..).zip(&truth.seconds) {
             if self.may_fail(facts) {
                 if now > last_trouble + settings.resolve_after + DETECTION {
-                    (began, downtime.allowance) = (now, 0);
+                    began = now;
+                    downtime.allowance = 0;
                 }
                 last_trouble = now;
             }
@@ -114,11 +117,13 @@ impl DeadlineSubject {
             {
                 downtime.idle += 1;
                 if downtime.idle >= settings.resolve_after {
-                    (downtime.total, downtime.overdue) = (0, 0);
+                    downtime.total = 0;
+                    downtime.overdue = 0;
                 }
                 continue;
             }
-            (downtime.total, downtime.idle) = (downtime.total + 1, 0);
+            downtime.total = downtime.total + 1;
+            downtime.idle = 0;
             let is_unannounced = downtime.total > downtime.allowance
                 && now > booted
                 && !alerts.iter().any(|alert| self.is_in(alert, truth, began, now));
@@ -134,7 +139,8 @@ impl DeadlineSubject {
                 let service = self
                     .service
                     .map_or(String::new(), |service| format!("{} on ", SERVICES[service]));
-                let (host, total) = (&HOSTS[self.host].name, clock_time(downtime.total));
+                let host = &HOSTS[self.host].name;
+                let total = clock_time(downtime.total);
                 let text =
                     format!("{service}{host} has been down for over {total}, and has no open page");
                 return Some(Promise::OutagePages.broken(now, text));

@@ -77,7 +77,8 @@ impl<'a> Details<'a> {
         message: &'a Message,
     ) -> Self {
         let notice = message.body.incident.as_ref();
-        let (notice, now) = (notice.expect("a message of an alert"), message.written());
+        let notice = notice.expect("a message of an alert");
+        let now = message.written();
         Self {
             truth,
             record,
@@ -111,7 +112,8 @@ impl<'a> Details<'a> {
     }
 
     fn wrong_reason(&self) -> Option<String> {
-        let (truth, alert) = (self.truth, self.alert);
+        let truth = self.truth;
+        let alert = self.alert;
         let Some(reason) = self.notice.reason() else {
             // The agents of all its hosts have had the time to send one.
             let is_known = truth.scenario.settings.report.is_some()
@@ -143,7 +145,8 @@ impl<'a> Details<'a> {
     /// A page for services counts the hosts that lack them. A page for dead hosts counts only
     /// those.
     fn wrong_count(&self) -> Option<String> {
-        let (notice, alert) = (self.notice, self.alert);
+        let notice = self.notice;
+        let alert = self.alert;
         // A host that has returned without its service stays in the incident of its death.
         if !self.is_first() && (notice.kind == "down" || !self.message.is_start()) {
             return None;
@@ -152,8 +155,8 @@ impl<'a> Details<'a> {
             0 if notice.is_about_services() => ALL_SERVICES,
             named => named,
         });
-        let (claimed, most) =
-            (notice.affected + notice.already_down(), (alert.scope & lacking).count_ones());
+        let claimed = notice.affected + notice.already_down();
+        let most = (alert.scope & lacking).count_ones();
         if claimed > most {
             return Some(format!("counts {claimed} hosts, but at most {most} fail"));
         }
@@ -191,7 +194,9 @@ impl<'a> Details<'a> {
 
     /// The rule `drain` belongs to postgres, and the rule `balance` to the whole host.
     fn wrong_drain(&self) -> Option<String> {
-        let (truth, alert, claimed) = (self.truth, self.alert, self.notice.drained());
+        let truth = self.truth;
+        let alert = self.alert;
+        let claimed = self.notice.drained();
         let settings = truth.scenario.settings;
         let by_service =
             if settings.service_rules && self.may_be_about(POSTGRES) { ALL } else { 0 };
@@ -239,8 +244,10 @@ impl<'a> Details<'a> {
     }
 
     fn wrong_restarts(&self, by: Restarter) -> Option<String> {
-        let (truth, alert) = (self.truth, self.alert);
-        let ((times, hosts), words) = (self.notice.restarts(by), by.words());
+        let truth = self.truth;
+        let alert = self.alert;
+        let (times, hosts) = self.notice.restarts(by);
+        let words = by.words();
         if times > 0 && !by.service().is_none_or(|service| self.may_be_about(service)) {
             return Some(format!("says \"{words}\", which was for another service"));
         }
@@ -262,7 +269,8 @@ impl<'a> Details<'a> {
                 && time + LAG <= self.now
                 && lacking & host != 0
         };
-        let (least, most) = (runs.iter().filter(is_owed).count(), runs.len());
+        let least = runs.iter().filter(is_owed).count();
+        let most = runs.len();
         (!(least..=most).contains(&(times as usize)) || hosts > most_hosts).then(|| {
             format!(
                 "says {words} {times} times on {hosts} hosts, \

@@ -41,7 +41,8 @@ fn check_domain(truth: &Truth<'_>, unannounced: &[Unannounced], domain: Set) -> 
     let min_hosts = if is_group { 2 } else { 3 };
     // A domain that dies as a whole owes a page for each host, even if a first one leaves few.
     let first = truth.seconds.iter().position(|facts| facts.maybe_down & domain != 0)?;
-    let (mut is_lost, mut overdue) = (domain.count_ones() >= min_hosts, 0);
+    let mut is_lost = domain.count_ones() >= min_hosts;
+    let mut overdue = 0;
     for (now, facts) in (0..).zip(&truth.seconds).skip(first) {
         let members = domain & !facts.moved & !truth.scenario.settings.elastic();
         is_lost &= members & facts.dead & facts.accountable() == domain;
@@ -87,7 +88,8 @@ fn check_service(
         };
         overdue = if waiting != 0 && is_emergency() { overdue + 1 } else { 0 };
         if overdue > DELIVERY {
-            let (service, hosts) = (SERVICES[service], describe(waiting));
+            let service = SERVICES[service];
+            let hosts = describe(waiting);
             let text = format!("{service} is down on half of its hosts, and has no page: {hosts}");
             return Some(Promise::EmergencyPages.broken(now, text));
         }

@@ -23,12 +23,15 @@ pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
 }
 
 fn check_shortage(truth: &Truth<'_>, alerts: &[Alert<'_>], group: usize) -> Option<Violation> {
-    let (hosts, settings) = (IN_GROUP[group], truth.scenario.settings);
+    let hosts = IN_GROUP[group];
+    let settings = truth.scenario.settings;
     let min_up = settings.min_up_of(group);
     let needed = min_up.unwrap_or(1);
     // For how long too few hosts have worked, and too few even with those that have an allowance.
-    let (mut short, mut hopeless) = (0, 0);
-    let (mut overdue, mut has_worked) = (0, false);
+    let mut short = 0;
+    let mut hopeless = 0;
+    let mut overdue = 0;
+    let mut has_worked = false;
     let renamed = truth.scenario.hosts_with(Fault::RenameGroup);
     for (now, facts) in (0..).zip(&truth.seconds) {
         has_worked = !facts.has_amnesia && (has_worked || hosts & facts.known & !facts.moved != 0);
@@ -52,7 +55,8 @@ fn check_shortage(truth: &Truth<'_>, alerts: &[Alert<'_>], group: usize) -> Opti
         };
         overdue = if is_due && !alerts.iter().any(covers) { overdue + 1 } else { 0 };
         if overdue > DELIVERY {
-            let (name, time) = (GROUPS[group], clock_time(short));
+            let name = GROUPS[group];
+            let time = clock_time(short);
             let text =
                 format!("group {name} has lacked working hosts for {time}, and has no open page");
             return Some(Promise::OutagePages.broken(now, text));
@@ -65,7 +69,8 @@ fn check_shortage(truth: &Truth<'_>, alerts: &[Alert<'_>], group: usize) -> Opti
 /// too few.
 fn check_last_hosts(truth: &Truth<'_>, alerts: &[Alert<'_>], group: usize) -> Option<Violation> {
     truth.scenario.settings.min_up_of(group).filter(|&min| min > 0)?;
-    let (hosts, mut overdue) = (IN_GROUP[group], 0);
+    let hosts = IN_GROUP[group];
+    let mut overdue = 0;
     let renamed = truth.scenario.hosts_with(Fault::RenameGroup);
     for (now, facts) in (0..).zip(&truth.seconds) {
         let dead = facts.dead & facts.accountable() & !(facts.relisted | facts.moved | renamed);

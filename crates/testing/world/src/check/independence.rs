@@ -135,7 +135,8 @@ impl Comparison {
         }
         let [with, without] = [with, without].map(|pages| {
             pages.first().map_or("no page".into(), |page| {
-                let (time, notice) = (clock_time(page.written), page.notice);
+                let time = clock_time(page.written);
+                let notice = page.notice;
                 format!("\"{}\" at {time} by {}", notice.summary, notice.rule)
             })
         });

@@ -74,7 +74,8 @@ fn has_same_symptom(one: &Alert<'_>, other: &Alert<'_>) -> bool {
 
 /// Returns whether a page says the same as an `earlier` one, although no host has changed.
 fn repeats(truth: &Truth<'_>, earlier: &Alert<'_>, alert: &Alert<'_>) -> bool {
-    let (old, new) = (earlier.notice, alert.notice);
+    let old = earlier.notice;
+    let new = alert.notice;
     let is_same = earlier.is_page()
         && (earlier.scope, earlier.hosts) == (alert.scope, alert.hosts)
         && earlier.is_about_a_group() == alert.is_about_a_group()

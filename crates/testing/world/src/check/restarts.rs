@@ -28,7 +28,8 @@ pub fn check(truth: &Truth<'_>, messages: &[Message]) -> Vec<Violation> {
     }
     let mut restarts: Vec<(Set, Seconds)> = Vec::new();
     for order in messages.iter().filter(|message| message.body.incident.is_none()) {
-        let (name, now) = (&order.body.target, order.received);
+        let name = &order.body.target;
+        let now = order.received;
         let host = with_label("target", name);
         let mut report = |promise: Promise, text: &str| {
             found.push(promise.broken(now, format!("{name} {text}")));
@@ -113,7 +114,8 @@ fn check_limit(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> Opt
 /// A dead host is restarted while `at_most` leaves a place for it.
 fn check_coverage(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> Option<Violation> {
     let mut orders = orders.iter().peekable();
-    let (mut held, mut owed) = (0, Vec::new());
+    let mut held = 0;
+    let mut owed = Vec::new();
     for (now, facts) in (0..).zip(&truth.seconds) {
         while let Some((host, order)) = orders.next_if(|(_, order)| order.received <= now) {
             held = if order.is_start() { held | host } else { held & !host };

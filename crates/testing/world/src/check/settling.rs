@@ -32,7 +32,8 @@ fn behind_returned_switch(truth: &Truth<'_>, time: Seconds, now: Seconds) -> Set
 
 /// Returns the hosts that were reached until one monitor ended at `time`, if nothing else happened.
 fn without_monitor(truth: &Truth<'_>, time: Seconds, now: Seconds) -> Set {
-    let (scenario, earlier) = (truth.scenario, before(time - 1, DETECTION));
+    let scenario = truth.scenario;
+    let earlier = before(time - 1, DETECTION);
     let changes = |event: &&Event| {
         (time - DETECTION..now).any(|at| event.is_active(at) != event.is_active(now))
     };

@@ -115,7 +115,8 @@ impl<'a> Truth<'a> {
     pub fn new(scenario: &'a Scenario, length: Seconds) -> Self {
         let states: Vec<_> = (0..=length).map(|now| State::at(scenario, now)).collect();
         let mut truth = Self { scenario, seconds: Vec::new() };
-        let (mut known, mut memories) = (0, vec![Memory::default(); scenario.settings.monitors]);
+        let mut known = 0;
+        let mut memories = vec![Memory::default(); scenario.settings.monitors];
         // The hosts that have answered under their own names, as far as the monitors remember.
         let mut matched = 0;
         for now in 0..=length {
@@ -270,7 +271,8 @@ pub const fn before(time: Seconds, length: Seconds) -> RangeInclusive<Seconds> {
 
 /// Returns the facts of the last of the `recent` states, as far as these decide them.
 fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
-    let (settings, state) = (scenario.settings, &recent[recent.len() - 1]);
+    let settings = scenario.settings;
+    let state = &recent[recent.len() - 1];
     let lists = |monitor: &MonitorState| monitor.lists.unwrap_or_default();
     let any = |of: &dyn Fn(&MonitorState) -> Set| {
         state.monitors.iter().fold(0, |all, monitor| all | of(monitor))
@@ -368,7 +370,8 @@ fn is_sound(scenario: &Scenario, now: Seconds, monitor: usize) -> bool {
 
 /// Returns the hosts that two monitors list under the same group and name.
 fn alike(one: &MonitorState, other: &MonitorState) -> Set {
-    let (a, b) = (one.lists.unwrap_or_default(), other.lists.unwrap_or_default());
+    let a = one.lists.unwrap_or_default();
+    let b = other.lists.unwrap_or_default();
     let differ =
         (a.renamed ^ b.renamed) | (a.moved ^ b.moved) | (one.groups.renamed ^ other.groups.renamed);
     a.listed & b.listed & !differ
@@ -389,7 +392,8 @@ impl Memory {
     fn follow(&mut self, monitor: &MonitorState, facts: &mut Facts) {
         let may_restart = !monitor.has_process() || monitor.has(Fault::KillAfterPage);
         if monitor.has(Fault::LoseDisk) || may_restart && self.unsaved > 0 {
-            (facts.has_amnesia, self.has_forgotten) = (true, true);
+            facts.has_amnesia = true;
+            self.has_forgotten = true;
         }
         if !monitor.is_running() {
             return;
@@ -397,7 +401,8 @@ impl Memory {
         self.unsaved =
             if monitor.has(Fault::FullDisk) { MINUTE } else { self.unsaved.saturating_sub(1) };
         let last = std::mem::replace(&mut self.state, *monitor);
-        let (old, new) = (self.entries, monitor.lists.unwrap_or_default());
+        let old = self.entries;
+        let new = monitor.lists.unwrap_or_default();
         let moved = old.addresses.differences(new.addresses) | (old.by_name ^ new.by_name);
         facts.relisted |= new.listed
             & (!alike(&last, monitor) | moved | last.groups.by_tcp ^ monitor.groups.by_tcp);

@@ -29,7 +29,8 @@ impl Votes {
     /// `sound` monitor, and for a host that all monitors list `alike`.
     pub fn count(settings: Settings, recent: &[State], sound: Set, alike: Set) -> Self {
         let state = &recent[recent.len() - 1];
-        let (mut missed, mut unreached) = ([0; 5], [0; 5]);
+        let mut missed = [0; 5];
+        let mut unreached = [0; 5];
         let span = if settings.monitors > 1 { REVOTE } else { 1 };
         for old in recent.iter().rev().take(span) {
             for (number, monitor) in old.monitors.iter().enumerate() {

@@ -111,7 +111,8 @@ impl Agent {
     }
 
     fn turn(&mut self, world: &mut World, is_first: bool) {
-        let (host, now) = (self.host, clock::seconds());
+        let host = self.host;
+        let now = clock::seconds();
         let is_due = |interval| is_first || (now + host as Seconds).is_multiple_of(interval);
         for (number, service) in self.services.iter_mut().enumerate() {
             match service {

@@ -57,7 +57,8 @@ fn receive_pong(
         ..Message::ping(target.0, seq, settings.epoch, 0).pong(HEALTH_UNKNOWN, 0, 0, 0)
     };
     let pong = Pong::verify(&message.encode(&settings.keys[0]), class.probe, &settings).unwrap();
-    let (row, check) = (&table.rows()[target], &table.hosts()[target]);
+    let row = &table.rows()[target];
+    let check = &table.hosts()[target];
     let (_, rtt) = pong.apply_checked(row, check, class, row.address().unwrap(), RTT_NS.into());
     rtt.is_some()
 }
@@ -70,15 +71,18 @@ impl Engine for WorldEngine {
         targets: &mut Vec<TargetIndex>,
         departures: &mut Vec<Departure>,
     ) -> Result<(), EngineError> {
-        let (world, at) = (self.world.lock(), clock::monotonic());
-        let (state, monitor) = (&world.state, &world.state.monitors[self.monitor]);
+        let world = self.world.lock();
+        let at = clock::monotonic();
+        let state = &world.state;
+        let monitor = &world.state.monitors[self.monitor];
         targets.retain(|&target| {
             let row = &table.rows()[target];
             let Some((address, port)) = row.address() else {
                 return true;
             };
             let address = Ipv4Addr::from(address.v4().expect("the world has only IPv4"));
-            let (host, seq) = (fleet::host_at(address), row.open());
+            let host = fleet::host_at(address);
+            let seq = row.open();
             let left = !has(monitor.unrouted, host);
             let class = &classes[row.class()];
             let answers = state.responder(self.monitor, address).is_some_and(|host| {

@@ -164,7 +164,8 @@ fn group(name: &str, settings: GroupSettings) -> Value {
         group["probe"] = "icmp".into();
     }
     if settings.by_tcp & hosts != 0 {
-        (group["probe"], group["port"]) = ("tcp".into(), 22.into());
+        group["probe"] = "tcp".into();
+        group["port"] = 22.into();
     }
     group
 }

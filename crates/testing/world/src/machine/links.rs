@@ -22,7 +22,8 @@ pub fn network(state: &MonitorState, old: &Network) -> Network {
     let racks = IN_RACK.iter().enumerate();
     let routed = racks.filter(|(_, hosts)| state.unrouted & **hosts == 0);
     let route = |(rack, &hosts): (usize, _)| {
-        let (site, interface) = (rack / 2, interface(hosts).0);
+        let site = rack / 2;
+        let interface = interface(hosts).0;
         (format!("10.{site}.{rack}.0/24"), interface, format!("10.{site}.255.1"))
     };
     let routes: Vec<_> = routed.map(route).collect();
@@ -32,7 +33,8 @@ pub fn network(state: &MonitorState, old: &Network) -> Network {
     let [ethernet, tunnel] = &mut network.links[..] else {
         unreachable!("the sample has both links");
     };
-    (ethernet.name, tunnel.name) = ("eth0".into(), "tun0".into());
+    ethernet.name = "eth0".into();
+    tunnel.name = "tun0".into();
     tunnel.works = !state.has(Fault::TunnelDown);
     if let Some(old) = old.link(TUNNEL) {
         tunnel.carrier_changes = old.carrier_changes + u32::from(old.works != tunnel.works);

@@ -24,7 +24,8 @@ impl Subscriber for Printer {
     }
 
     fn event(&self, event: &Event<'_>) {
-        let (time, tenths) = (clock_time(clock::seconds()), clock::elapsed().subsec_millis() / 100);
+        let time = clock_time(clock::seconds());
+        let tenths = clock::elapsed().subsec_millis() / 100;
         let mut line = String::new();
         event.record(&mut |field: &Field, value: &dyn Debug| match field.name() {
             "message" => line.insert_str(0, &format!("{value:?}")),

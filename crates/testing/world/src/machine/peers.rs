@@ -43,7 +43,8 @@ pub struct Listener {
 impl World {
     /// Tells each monitor which of the others are there.
     pub fn gossip(&mut self) {
-        let (state, now) = (&self.state, clock::seconds());
+        let state = &self.state;
+        let now = clock::seconds();
         let listens = self.sockets.each_ref().map(|sockets| sockets.peers.is_some());
         for (number, sockets) in self.sockets.iter_mut().enumerate() {
             let listener = sockets.peers.as_mut();
@@ -93,7 +94,8 @@ impl Peers {
     fn open(&self, to: usize, key: Key) -> Option<Box<dyn PeerStream>> {
         let sockets = &mut self.world.lock().sockets;
         let (pipe, inbox) = mpsc::unbounded_channel();
-        let (pipe, peer) = (Arc::new(pipe), sockets[to].peers.as_ref()?);
+        let pipe = Arc::new(pipe);
+        let peer = sockets[to].peers.as_ref()?;
         let incoming = Incoming { key, inbox, message: Vec::new() };
         peer.accept.send((self.own, Box::new(incoming))).ok()?;
         let outgoing = Outgoing {
@@ -147,7 +149,8 @@ impl PeerStream for Outgoing {
 
     fn send<'a>(&'a mut self, message: &'a [u8]) -> BoxFuture<'a, anyhow::Result<()>> {
         Box::pin(async move {
-            let (from, to) = (self.peers.own, self.to);
+            let from = self.peers.own;
+            let to = self.to;
             self.peers.retransmit_until(|world| world.state.votes_pass(from, to)).await;
             let pipe = self.receiver.upgrade().and(self.pipe.upgrade());
             pipe.and_then(|pipe| pipe.send(message.to_vec()).ok()).context("connection reset")

@@ -68,7 +68,8 @@ struct Program {
 }
 
 pub fn start(process: &Process, number: usize, folder: &Path, settings: Settings) -> Controls {
-    let ((reload, reloads), (stop, stopped)) = (mpsc::channel(1), oneshot::channel());
+    let (reload, reloads) = mpsc::channel(1);
+    let (stop, stopped) = oneshot::channel();
     let program = Program {
         name: files::monitor_name(number),
         folder: folder.to_owned(),
@@ -90,7 +91,8 @@ pub fn start(process: &Process, number: usize, folder: &Path, settings: Settings
 
 impl Program {
     async fn run(mut self) -> anyhow::Result<()> {
-        let (file, storage) = (self.folder.join(files::CONFIG), self.folder.join(files::STORAGE));
+        let file = self.folder.join(files::CONFIG);
+        let storage = self.folder.join(files::STORAGE);
         let mut features = Features(vec![Box::new(Actions::default())]);
         if self.has_action_history {
             let mut history = ActionHistory::default();
@@ -104,7 +106,8 @@ impl Program {
             cluster.map(|cluster| cluster.membership(Some(self.name.clone()))).transpose()?;
         let saved = SavedState::read(&storage).await;
         let mut daemon = Daemon::start(config, file, membership, saved, &storage, features).await?;
-        let (zone, url) = (TimeZone::UTC, format!("http://{}:9862", self.name));
+        let zone = TimeZone::UTC;
+        let url = format!("http://{}:9862", self.name);
         daemon.track_incidents(&storage, Locale { zone, url }).await?;
         daemon.start_features(&storage)?;
 

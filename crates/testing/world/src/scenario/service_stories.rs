@@ -61,7 +61,8 @@ impl Story<'_> {
 }
 
 fn service_fails_beside_another(story: &mut Story<'_>) {
-    let (main, side) = (story.dice.pick(&OF_POSTGRES), story.dice.pick(&OF_SIDECARS));
+    let main = story.dice.pick(&OF_POSTGRES);
+    let side = story.dice.pick(&OF_SIDECARS);
     let (first, next) = story.dice.pick(&[(side, main), (side, main), (main, side)]);
     story.beside(first, |story| {
         let hosts = story.databases();
@@ -88,14 +89,16 @@ fn two_services_follow_a_third(story: &mut Story<'_>) {
 }
 
 fn check_fails_everywhere(story: &mut Story<'_>) {
-    let (fault, first) = (story.dice.pick(&OF_POSTGRES), story.databases());
+    let fault = story.dice.pick(&OF_POSTGRES);
+    let first = story.databases();
     story.add(fault, first, (100, 200));
     story.wait(0, 20);
     story.add(fault, *DATABASES, (100, 200));
 }
 
 fn service_recovers_while_a_monitor_restarts(story: &mut Story<'_>) {
-    (story.settings.incident_after, story.settings.on_failure) = (None, false);
+    story.settings.incident_after = None;
+    story.settings.on_failure = false;
     let hosts = story.databases();
     story.now = story.add(Fault::StopPostgres, hosts, (70, 100)).end() - 25;
     let fault = story.dice.pick(&[Fault::Stop, Fault::Kill]);

@@ -10,7 +10,8 @@ use crate::commands::{api::ApiClient, compat::TooOld};
 
 /// Asks for the list of targets, and again without whatever an older monitor lacks.
 pub(super) async fn list(api: &ApiClient, wanted: &TopQuery) -> anyhow::Result<TargetPage> {
-    let (mut trouble, mut pings) = (TROUBLE, Some(PINGS));
+    let mut trouble = TROUBLE;
+    let mut pings = Some(PINGS);
     loop {
         match api.get(&targets(wanted, trouble, pings)).await {
             Err(error) if pings.is_some() && TooOld::lacks(&error, "sparkline") => pings = None,

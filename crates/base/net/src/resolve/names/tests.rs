@@ -195,7 +195,8 @@ fn each_family_keeps_its_own_address() {
 
 #[test]
 fn name_vanishes_only_when_dns_withdraws_its_address() {
-    let (mut names, now) = (Names::default(), Instant::now());
+    let mut names = Names::default();
+    let now = Instant::now();
     names.set([often("db")], now);
     let mut has_vanished = |answer| {
         names.end(&"db".into(), answer, now);
@@ -218,7 +219,8 @@ fn name_vanishes_only_when_dns_withdraws_its_address() {
 
 #[test]
 fn name_is_resolved_no_more_often_than_its_fastest_target_is_pinged() {
-    let (mut names, start) = (Names::default(), Instant::now());
+    let mut names = Names::default();
+    let start = Instant::now();
     names.set([("db", 5 * MINUTE), ("DB", MINUTE), ("db", 2 * MINUTE)], start);
     let (_, pause) = look_up(&mut names, Ok(found("192.0.2.1", Duration::ZERO)));
     assert_eq!(pause, MINUTE);

@@ -21,7 +21,8 @@ fn rows(board: &ActionBoard, incident: &Incident) -> Vec<String> {
 
 #[test]
 fn open_incident_counts_the_hosts_that_are_drained_now() {
-    let (board, incident) = (board(&[]), of_service("app", outage_of(&ALL)));
+    let board = board(&[]);
+    let incident = of_service("app", outage_of(&ALL));
     let drain_all = |names: &[&str], second, step| {
         for name in names {
             drain(&board, name, second, step);
@@ -164,7 +165,8 @@ fn closed_incident_of_another_service_takes_no_restarts_away() {
 
 #[test]
 fn page_has_the_last_line_of_the_latest_run() {
-    let (live, incident) = (sample().live, outage_of(&["a"]));
+    let live = sample().live;
+    let incident = outage_of(&["a"]);
     let board = ActionBoard::attach(&live);
     let run = |minute: i64, result, output: Option<&str>| {
         let step = if minute == 1 { Started } else { Repeated };
@@ -203,7 +205,8 @@ fn page_has_the_last_line_of_the_latest_run() {
 #[test]
 fn series_keeps_a_line_only_if_all_runs_on_all_hosts_printed_it() {
     let texts = |line: fn(i64) -> String| {
-        let (live, incident) = (sample().live, outage_of(&["a", "b"]));
+        let live = sample().live;
+        let incident = outage_of(&["a", "b"]);
         let board = ActionBoard::attach(&live);
         let texts = (1..10).map(|minute| {
             for name in ["a", "b"] {
@@ -220,7 +223,8 @@ fn series_keeps_a_line_only_if_all_runs_on_all_hosts_printed_it() {
         texts.dedup();
         texts
     };
-    let (changing, constant) = (texts(|at| at.to_string()), texts(|_| "declined".into()));
+    let changing = texts(|at| at.to_string());
+    let constant = texts(|_| "declined".into());
     assert_eq!([changing.len(), constant.len()], [3, 3], "{changing:?}");
     assert!(changing[2].ends_with("more than 5 times on 2 hosts"));
     assert!(constant[2].ends_with("(last output: declined)"));

@@ -17,17 +17,22 @@ fn messages(change: Change) -> [String; 2] {
     let [mut first, mut next] =
         ["a", "b"].map(|id| Incident { affected: 1, peak: 1, ..incident(id) });
     change(&mut first, &mut next);
-    let (mut notices, mut orders, mut now) = (Notices::default(), Orders::new(8, true), Moment(0));
+    let mut notices = Notices::default();
+    let mut orders = Orders::new(8, true);
+    let mut now = Moment(0);
     let mut show = |open: Option<&Incident>, ended: Option<&Incident>| {
         // A new board has forgotten the incidents that ended earlier.
-        let (board, fleet) = (IncidentBoard::default(), Fleet::default());
+        let board = IncidentBoard::default();
+        let fleet = Fleet::default();
         let ended = ended.cloned().map(|mut incident| {
-            (incident.affected, incident.recovered, incident.headline.ended) =
-                (0, Some(1), Some(1));
+            incident.affected = 0;
+            incident.recovered = Some(1);
+            incident.headline.ended = Some(1);
             Arc::new(incident)
         });
         board.publish(Vec::from_iter(open.cloned().map(Arc::new)), Vec::from_iter(ended));
-        let (incidents, mut texts) = (board.current(), Vec::new());
+        let incidents = board.current();
+        let mut texts = Vec::new();
         for _ in 0..200 {
             now = now + Duration::from_secs(1);
             notices.handovers.follow(&rule, &Severity::ALL, &incidents, &orders, &fleet, now);
@@ -53,7 +58,9 @@ fn messages(change: Change) -> [String; 2] {
 fn make_short(incident: &mut Incident, lack: Lack) {
     let headline = &mut incident.headline;
     headline.scope = IncidentScope::label("group", "*");
-    (headline.rule, headline.total, headline.facts.lack) = (Rule::MinUp, 0, Some(lack));
+    headline.rule = Rule::MinUp;
+    headline.total = 0;
+    headline.facts.lack = Some(lack);
 }
 
 #[test]
@@ -63,7 +70,9 @@ fn same_failure_gets_one_start_and_one_end() {
         |_, next| next.headline.kind = IncidentKind::Service,
         |first, _| first.headline.kind = IncidentKind::Unwatched,
         |first, next| {
-            (first.affected, first.peak, next.headline.rule) = (900, 900, Rule::StillDown);
+            first.affected = 900;
+            first.peak = 900;
+            next.headline.rule = Rule::StillDown;
         },
         |first, next| {
             make_short(first, Lack::TooFew);

@@ -42,7 +42,8 @@ fn renamed(subject: &Subject, key: u64, fleet: &Fleet) -> Option<Subject> {
 
 /// Returns the hosts that are in a rule's scope and not up, by their addresses.
 fn failing_hosts(rule: &ActionRule, overview: &Overview<'_>) -> HashMap<IpAddr, Vec<TargetId>> {
-    let (fleet, mut hosts) = (&overview.fleet, HashMap::<_, Vec<_>>::new());
+    let fleet = &overview.fleet;
+    let mut hosts = HashMap::<_, Vec<_>>::new();
     for index in overview.not_up() {
         if let Some(target) = fleet.target(index)
             && let Some(address) = target.address
@@ -87,8 +88,10 @@ impl Absences {
         let before = std::mem::take(&mut self.unlisted);
         let aliases = std::mem::take(&mut self.aliases);
         let paging = overview.own.live.incidents.paging.load();
-        let (mut held, mut successors) = (HashMap::new(), HashSet::new());
-        let (fleet, failing) = (&overview.fleet, LazyCell::new(|| failing_hosts(rule, overview)));
+        let mut held = HashMap::new();
+        let mut successors = HashSet::new();
+        let fleet = &overview.fleet;
+        let failing = LazyCell::new(|| failing_hosts(rule, overview));
         self.listed.retain(|subject| active.contains(subject));
         for subject in active {
             if fleet.find(subject.target()).is_some() {

@@ -64,7 +64,8 @@ impl BalancerWatch {
     pub fn pause(&mut self) {
         for Member { standing, .. } in &mut self.members {
             if !standing.host.is_out {
-                (standing.reason, standing.host.claim) = (None, None);
+                standing.reason = None;
+                standing.host.claim = None;
             }
         }
         self.reconsider();
@@ -87,7 +88,8 @@ impl BalancerWatch {
             };
             if old.lists(state) && !new.lists(state) {
                 next.active.end(subject);
-                (standing.reason, standing.host.claim) = (None, None);
+                standing.reason = None;
+                standing.host.claim = None;
             }
         }
         next.is_successor = true;
@@ -108,7 +110,8 @@ impl BalancerWatch {
         let is_stale = !self.is_synced || self.wait != wait;
         if is_stale {
             decision.ended = self.sync(view, orders, &suspects);
-            (self.is_synced, self.wait) = (true, wait);
+            self.is_synced = true;
+            self.wait = wait;
         }
         let has_changed = self.observe(view, &suspects, wait.unwrap_or_else(|| nanos(rule.wait)));
         self.active.expire_starts(now);
@@ -168,7 +171,8 @@ impl BalancerWatch {
 
     /// Looks at the members and the `suspects`. Returns whether any group has changed.
     fn observe(&mut self, view: &RuleView<'_>, suspects: &[SubjectIndex], wait: u64) -> bool {
-        let (fleet, now) = (&view.verdicts.overview.fleet, view.verdicts.now);
+        let fleet = &view.verdicts.overview.fleet;
+        let now = view.verdicts.now;
         let flapping = if self.active.all().is_empty() { HashSet::new() } else { view.flapping() };
         let mut by_group = HashMap::new();
         for subject in flapping.iter().filter_map(|index| index.subject(fleet)) {
@@ -203,7 +207,8 @@ impl BalancerWatch {
             let mut awaited = AwaitedServices::NONE;
             let standing = look(index, Standing::default(), &mut awaited);
             let standing = standing.filter(|new| !new.is_plain())?;
-            let (subject, index) = (index.subject(fleet)?, Some(index));
+            let subject = index.subject(fleet)?;
+            let index = Some(index);
             Some(Member { subject, index, standing, awaited })
         });
         let added: Vec<_> = added.collect();
@@ -231,7 +236,8 @@ impl BalancerWatch {
         leads: bool,
         decision: &mut RuleDecision,
     ) -> RuleTargets {
-        let (rule, now) = (view.verdicts.rule, view.verdicts.now);
+        let rule = view.verdicts.rule;
+        let now = view.verdicts.now;
         let mut targets = RuleTargets {
             fleet: Some(view.verdicts.overview.fleet.clone()),
             ..RuleTargets::default()

@@ -89,7 +89,8 @@ impl CommandWatch {
         candidates.extend_from_slice(&lingering);
         self.inputs = Some(Inputs { wait, matches, lingering });
 
-        let (selection, groups) = (&mut self.selection, &view.coverage.groups);
+        let selection = &mut self.selection;
+        let groups = &view.coverage.groups;
         if matches!(rule.action, Action::Command(_)) {
             let active = selection.active();
             (self.absences).hold((rule, orders), active, &mut candidates, overview, now);
@@ -102,7 +103,8 @@ impl CommandWatch {
         if let Some(wait) = wait {
             return Some(selection.decide(rule.limits, wait, groups, &candidates, now));
         }
-        let (mut leader, wait) = (selection.clone(), nanos(rule.wait));
+        let mut leader = selection.clone();
+        let wait = nanos(rule.wait);
         selection.watch(wait, groups, &candidates, now);
         Some(leader.decide(rule.limits, wait, groups, &candidates, now))
     }
@@ -130,7 +132,8 @@ fn lingering(
     awaited: Option<&AwaitedServices>,
 ) -> Option<Candidate> {
     let RuleVerdicts { rule, overview, now } = view.verdicts;
-    let (fleet, group) = (&overview.fleet, &subject.target().group);
+    let fleet = &overview.fleet;
+    let group = &subject.target().group;
     let Some(index) = SubjectIndex::find(subject, fleet) else {
         return fleet.is_incomplete(group).then(Candidate::default);
     };

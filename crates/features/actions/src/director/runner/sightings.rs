@@ -26,7 +26,8 @@ pub fn sighting(
     is_flapping: bool,
     wait: u64,
 ) -> Sighting {
-    let (now, since) = (view.verdicts.now, reading.verdict.since());
+    let now = view.verdicts.now;
+    let since = reading.verdict.since();
     let since = |reason| match reason {
         ReportedState::Lossy => now,
         // A host that has long been up needs no wait, but must not overtake an earlier window.
@@ -47,7 +48,8 @@ fn evidence(
     reading: &RuleReading,
     awaited: &AwaitedServices,
 ) -> Evidence {
-    let (RuleVerdicts { rule, overview, .. }, host) = (verdicts, reading.host);
+    let RuleVerdicts { rule, overview, .. } = verdicts;
+    let host = reading.host;
     let is_host = matches!(reading.index, SubjectIndex::Target(_));
     let is_cut_off = || {
         matches!(overview.verdict(host).bare_cause(), Cause::MassFailure(_))
@@ -92,7 +94,8 @@ pub fn new_hosts(
     last: &RuleTargets,
     suspects: &[SubjectIndex],
 ) -> Vec<Subject> {
-    let (verdicts, overview) = (view.verdicts, view.verdicts.overview);
+    let verdicts = view.verdicts;
+    let overview = view.verdicts.overview;
     let awaits_services =
         |host| view.covers(SubjectIndex::Target(host)) && verdicts.awaits_services(host);
     let Some(old) = &last.fleet else {

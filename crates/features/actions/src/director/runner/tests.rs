@@ -86,9 +86,11 @@ impl Leader {
     /// Returns up to `most` messages of the next second.
     fn start(&mut self, most: usize) -> Vec<Vec<ActionEvent>> {
         self.now = self.now + 1_000_000_000;
-        let (runner, now) = (&mut self.runner, self.now);
+        let runner = &mut self.runner;
+        let now = self.now;
         runner.poll_incidents(&Severity::ALL, &self.live, false, now);
-        let (overview, observation) = (self.live.overview(), Observation::default());
+        let overview = self.live.overview();
+        let observation = Observation::default();
         runner.start(Some(TERM), most, &overview, &observation, |_| false, now)
     }
 
@@ -240,7 +242,8 @@ fn only_the_first_message_to_a_webhook_is_retried_after_the_recovery() {
         leader.show([sized("a", 0)]);
         assert_eq!(leader.run(300, Ok(())), expected);
         let mut ended = sized("a", 0);
-        (ended.headline.ended, ended.recovered) = (Some(1), Some(1));
+        ended.headline.ended = Some(1);
+        ended.recovered = Some(1);
         leader.live.incidents.publish(Vec::new(), vec![ended.into()]);
         assert_eq!(leader.run(300, Ok(())), ["end 0"]);
     }
@@ -341,7 +344,8 @@ fn figures_from_before_a_gap_are_no_update() {
 impl Leader {
     fn follower(&self) -> Self {
         let mut follower = self.successor(pagerduty("key"));
-        (follower.runner.leads, follower.runner.backup.place) = (false, Some(0));
+        follower.runner.leads = false;
+        follower.runner.backup.place = Some(0);
         follower
     }
 
@@ -438,7 +442,8 @@ fn dry_leader() -> Leader {
 
 #[test]
 fn dry_run_ends_what_it_has_logged_before_a_restart() {
-    let (mut first, mut restarted) = (dry_leader(), dry_leader());
+    let mut first = dry_leader();
+    let mut restarted = dry_leader();
     assert_eq!(first.run(1, Ok(())), ["start 20"]);
     for orders in first.runner.save().unwrap() {
         let shared = restarted.live.extensions.board::<SharedOrders>();

@@ -148,7 +148,8 @@ impl VerdictWatch {
     ) -> Option<RuleDecision> {
         let RuleVerdicts { rule, overview, .. } = verdicts;
         if !Arc::ptr_eq(&self.fleet, &overview.fleet) {
-            (self.fleet, self.coverage) = (overview.fleet.clone(), None);
+            self.fleet = overview.fleet.clone();
+            self.coverage = None;
         }
         let coverage = self.coverage.get_or_insert_with(|| {
             match &mut self.decider {
@@ -258,7 +259,8 @@ fn warn_of_limit(
     decision: &RuleDecision,
     full: &mut BTreeMap<Arc<str>, bool>,
 ) {
-    let (name, at_most) = (&rule.name, rule.limits.at_most);
+    let name = &rule.name;
+    let at_most = rule.limits.at_most;
     let mut before = std::mem::take(full);
     for (group, more) in &decision.over_at_most {
         let is_none_up = decision.none_up.contains(group);
@@ -291,7 +293,8 @@ fn warn_of_limit(
 /// Returns a sentence for each limit that holds an action back.
 fn limit_notes(rule: &ActionRule, decision: &RuleDecision, fleet: &Fleet) -> Vec<String> {
     const MAX_NAMED: usize = 3;
-    let (limits, name) = (rule.limits, &rule.name);
+    let limits = rule.limits;
+    let name = &rule.name;
     let noun = if rule.is_about_services() { "service" } else { "host" };
     let dry_run = if rule.dry_run { " (dry run)" } else { "" };
     let held_back = |count: usize| {

@@ -141,8 +141,9 @@ impl<'a> RuleView<'a> {
     }
 
     pub fn read(&self, index: SubjectIndex) -> Option<RuleReading> {
-        let (verdicts, rule, overview) =
-            (self.verdicts, self.verdicts.rule, self.verdicts.overview);
+        let verdicts = self.verdicts;
+        let rule = self.verdicts.rule;
+        let overview = self.verdicts.overview;
         let (host, service, [announced, verdict], in_window) = match index {
             SubjectIndex::Target(host) => {
                 (host, None, verdicts.of_host(host), self.is_host_in_window(host))
@@ -155,7 +156,8 @@ impl<'a> RuleView<'a> {
             }
         };
         let is_lossy = service.is_none() && self.lossy.binary_search(&host).is_ok();
-        let (state, subject) = (verdict.state(), (host, service));
+        let state = verdict.state();
+        let subject = (host, service);
         let reason = rule.reason(state, is_lossy, in_window);
         let is_critical = announced.state() == State::Critical && rule.lists(State::Critical);
         Some(RuleReading {
@@ -182,7 +184,8 @@ impl<'a> RuleView<'a> {
 
     /// A known dead service stays so when something else fails on its host.
     fn is_known_dead(&self, index: ServiceIndex, service: &Service) -> bool {
-        let (overview, fleet) = (self.verdicts.overview, &self.verdicts.overview.fleet);
+        let overview = self.verdicts.overview;
+        let fleet = &self.verdicts.overview.fleet;
         self.windows.iter().any(|window| {
             window.service() == Some(&service.name)
                 && overview.service_verdict(index).state() == State::Dead

@@ -76,7 +76,8 @@ impl StepFile {
                 write_lines(BufWriter::with_capacity(1 << 16, file), records)
             })?;
         }
-        (self.lines, self.newest) = (lines.or(Some(records.len())), newest);
+        self.lines = lines.or(Some(records.len()));
+        self.newest = newest;
         Ok(())
     }
 }
@@ -84,7 +85,9 @@ impl StepFile {
 /// Returns the number of lines; `None` if one is torn or damaged.
 fn read_lines(path: &Path, log: &ActionLog) -> io::Result<Option<usize>> {
     let mut file = BufReader::with_capacity(1 << 16, File::open(path)?.take(MAX_BYTES));
-    let (mut line, mut lines, mut is_whole) = (Vec::new(), 0, true);
+    let mut line = Vec::new();
+    let mut lines = 0;
+    let mut is_whole = true;
     while file.read_until(b'\n', &mut line)? > 0 {
         // A kill or a power cut can truncate the last line, so no damage is reported.
         let is_complete = line.ends_with(b"\n");

@@ -66,7 +66,8 @@ async fn file_is_rewritten_only_when_many_lines_are_dropped() {
     let file = folder.path().join(step_file::NAME);
     let inode = || file.metadata().unwrap().ino();
     HistoryStorage::start(folder.path()).await.save(0..1);
-    let (storage, first) = (HistoryStorage::start(folder.path()).await, inode());
+    let storage = HistoryStorage::start(folder.path()).await;
+    let first = inode();
     let limit = (MAX_PER_TARGET + step_file::MAX_DROPPED) as u64;
     for start in (0..limit).step_by(MAX_PER_TARGET) {
         storage.save(start..start + MAX_PER_TARGET as u64);
@@ -105,7 +106,8 @@ async fn downgrade_and_upgrade_lose_and_double_nothing() {
     write_old(&[1]);
     let storage = HistoryStorage::start(folder.path()).await;
     let mut finished = step(2);
-    (finished["step"], finished["output"]) = ("finished".into(), "declined".into());
+    finished["step"] = "finished".into();
+    finished["output"] = "declined".into();
     storage.add(finished.clone());
     storage.writer(true)().unwrap();
     let copy = fs::File::open(folder.path().join(compat::FILE.name)).unwrap();

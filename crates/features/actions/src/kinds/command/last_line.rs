@@ -47,7 +47,8 @@ impl LastLine {
     ) -> io::Result<impl Future<Output = ()> + use<>> {
         let (reader, writer) = io::pipe()?;
         command.stdout(writer.try_clone()?).stderr(writer);
-        let (mut reader, line) = (pipe::Receiver::from_owned_fd(reader.into())?, self.clone());
+        let mut reader = pipe::Receiver::from_owned_fd(reader.into())?;
+        let line = self.clone();
         let (mut to_log, logged) = tokio::io::duplex(CHUNK);
         let copy = async move {
             let mut chunk = vec![0; CHUNK];
@@ -88,7 +89,8 @@ fn has_text(line: &[u8]) -> bool {
 
 #[test]
 fn line_is_the_last_with_text_and_is_short_and_plain() {
-    let (long, cut) = ("a".to_owned() + &"b".repeat(5_000), "b".repeat(116));
+    let long = "a".to_owned() + &"b".repeat(5_000);
+    let cut = "b".repeat(116);
     for (output, expected) in [
         (&b"first\r\nlast\r\n \n\x1b[0m"[..], "last"),
         (b"10%\r100%", "100%"),

@@ -117,7 +117,8 @@ fn second_outage_of_a_rack_is_a_new_page() {
 fn only_a_recovery_is_called_resolved() {
     let closing = |change: fn(&mut heartprobe_incidents::Incident)| {
         let mut incident = incident("a1");
-        (incident.recovered, incident.summary) = (Some(1), "r7".to_owned());
+        incident.recovered = Some(1);
+        incident.summary = "r7".to_owned();
         change(&mut incident);
         let event = incident_event("tell", ActionPhase::End, (&incident).into(), false);
         format!("{}: {}", event.to.name(), Entry::of(&event).unwrap().text())

@@ -8,7 +8,8 @@ use heartprobe_verdicts::{
 
 /// Returns the words of 0.8.0, and the sentence in parentheses if it differs.
 pub fn both_wordings(facts: &CauseFacts) -> String {
-    let (words, sentence) = (words_of_0_8_0(facts), facts.to_string());
+    let words = words_of_0_8_0(facts);
+    let sentence = facts.to_string();
     if words == sentence { words } else { format!("{words} ({sentence})") }
 }
 

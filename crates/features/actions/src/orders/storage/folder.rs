@@ -77,7 +77,8 @@ pub(super) fn read_files(folder: &Path) -> Files {
         entries = list_files(folder);
     }
     let files = entries.into_iter().flatten().filter_map(|entry| {
-        let (path, name) = (entry.path(), entry.file_name());
+        let path = entry.path();
+        let name = entry.file_name();
         let name = name.to_str()?;
         // A kill has left it. The files of the hold stay, because a command may be writing one.
         if name.contains(".json.") && path.extension().is_some_and(|suffix| suffix == "new") {
@@ -140,7 +141,8 @@ impl StorageState {
         maintenance: &Maintenance,
         woken: &mpsc::Receiver<()>,
     ) {
-        let (failures, mut saved) = (FailureLog::new(&MESSAGES), Hold::default());
+        let failures = FailureLog::new(&MESSAGES);
+        let mut saved = Hold::default();
         loop {
             let is_closed = supervisor::receive(woken, CHECK_INTERVAL)
                 == Err(mpsc::RecvTimeoutError::Disconnected);
@@ -161,7 +163,8 @@ impl StorageState {
 
 #[test]
 fn finished_orders_stay_in_the_main_file_until_the_second_one_has_them() {
-    let (storage, state) = (tempfile::tempdir().unwrap(), StorageState::default());
+    let storage = tempfile::tempdir().unwrap();
+    let state = StorageState::default();
     let folder = storage.path();
     let [main, later] = ["page", "page.later"].map(|name| file(folder, name));
     fs::write(&main, "finished").unwrap();

@@ -83,10 +83,14 @@ fn to_stored(orders: &TargetOrders) -> Cow<'_, TargetOrders> {
         && let Some(notice) = &mut orders.to_mut().newest.incident
     {
         let report = &mut notice.report;
-        (notice.output, report.lasting_summary) = (None, None);
-        (report.check, report.tried) = (None, None);
-        (report.follows, report.successors) = (Vec::new(), Vec::new());
-        (report.times, report.reason) = (Vec::new(), String::new());
+        notice.output = None;
+        report.lasting_summary = None;
+        report.check = None;
+        report.tried = None;
+        report.follows = Vec::new();
+        report.successors = Vec::new();
+        report.times = Vec::new();
+        report.reason = String::new();
         report.evidence = Evidence::default();
     }
     orders

@@ -103,7 +103,8 @@ async fn orders_that_were_queued_while_the_folder_was_unread_replace_no_stored_o
     for name in ["page", "removed"] {
         fs::write(file(&actions, name), "old").unwrap();
     }
-    let (stored, (disk, answer)) = (read_files(&actions), mpsc::channel::<()>());
+    let stored = read_files(&actions);
+    let (disk, answer) = mpsc::channel::<()>();
     let read = move || {
         let _ = answer.recv();
         (stored, Hold::default())
@@ -177,7 +178,8 @@ fn finished_orders_are_rewritten_only_in_batches_and_none_is_lost() {
     let mut orders: Vec<_> = (0..100).map(|host| delivered(host, ActionPhase::End, 0)).collect();
     // So 0.9.0 leaves them.
     open().write("drain".into(), serde_json::to_vec(&orders).unwrap());
-    let (mut rewrites, mut last) = (0, None);
+    let mut rewrites = 0;
+    let mut last = None;
     for outage in 1..=2 * MAX_RECENT as u64 {
         for action in [ActionPhase::Start, ActionPhase::End] {
             let storage = open();
@@ -206,7 +208,8 @@ fn finished_orders_are_rewritten_only_in_batches_and_none_is_lost() {
 #[test]
 fn finished_order_keeps_only_what_ends_its_alert() {
     let mut incident = heartprobe_live::testing::incident("a");
-    (incident.recovered, incident.headline.ended) = (Some(1), Some(2));
+    incident.recovered = Some(1);
+    incident.headline.ended = Some(2);
     let mut newest = crate::incident_event("page", ActionPhase::End, (&incident).into(), false);
     let body = |event: &ActionEvent| {
         let format = crate::MessageFormat::Alertmanager;

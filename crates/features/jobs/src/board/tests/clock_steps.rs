@@ -41,8 +41,8 @@ impl Trial {
         if let Some(cron) = cron {
             job.schedule.rhythm = Rhythm::Cron(Recurrence::parse(cron, TimeZone::UTC).unwrap());
         }
-        (job.schedule.grace, job.schedule.max_duration) =
-            (Duration::from_mins(2), Duration::from_hours(1));
+        job.schedule.grace = Duration::from_mins(2);
+        job.schedule.max_duration = Duration::from_hours(1);
         let jobs = [job.into()];
         Self { board: start(&jobs, SavedJobs::default()), jobs, runs: 0 }
     }
@@ -194,7 +194,8 @@ fn sender_whose_clock_was_set_back_learns_a_time_that_counts() {
 #[test]
 fn monitors_agree_after_the_clock_of_one_was_stepped() {
     for minutes in STEPS {
-        let (mut stepped, mut steady) = (Trial::new(None), Trial::new(None));
+        let mut stepped = Trial::new(None);
+        let mut steady = Trial::new(None);
         steady.runs = 1_000;
         // The virtual clock is that of the steady monitor, except inside this.
         let on_stepped = |offset: i64, work: &mut dyn FnMut()| {

@@ -224,7 +224,8 @@ mod tests {
                 min_available_memory: 0,
             },
         };
-        let (mut restarts, metrics) = (RunningRestarts::default(), Metrics::new());
+        let mut restarts = RunningRestarts::default();
+        let metrics = Metrics::new();
         restarts.start("a", config.clone(), true, metrics.restarts("a"));
         assert_eq!(restarts.abort().await.unwrap().phase, None);
 

@@ -74,13 +74,15 @@ impl Timeline {
 
     /// Records a result, and returns whether a beat is due at once.
     fn check(&mut self, second: u64, outcome: Result<(), Failure>) -> bool {
-        let (now, line) = (self.at(second), String::new());
+        let now = self.at(second);
+        let line = String::new();
         self.service.record_check(&CheckResult { outcome, line }, None, now, &Metrics::new())
     }
 
     /// Returns its next beats, five at most.
     fn beats(&mut self, second: u64) -> Vec<Message> {
-        let (now, health) = (self.at(second), HostHealth { health: 0, boot: 7 });
+        let now = self.at(second);
+        let health = HostHealth { health: 0, boot: 7 };
         let beats = std::iter::from_fn(|| self.service.next_beat(now, health));
         beats.take(5).collect()
     }
@@ -122,7 +124,8 @@ fn failure_is_reported_by_a_few_beats_if_configured() {
 #[test]
 fn each_beat_that_reports_a_failure_has_a_note_that_is_not_older() {
     let mut timeline = Timeline::new(&at_once());
-    let (now, health) = (timeline.at(10), HostHealth { health: 0, boot: 7 });
+    let now = timeline.at(10);
+    let health = HostHealth { health: 0, boot: 7 };
     timeline.check(10, Ok(()));
     assert_eq!(timeline.service.due_notes(now, health), []);
     timeline.check(10, BROKEN);
@@ -137,9 +140,11 @@ fn each_report_has_the_whole_output_even_if_it_waits_for_guard() {
     let wanted = ServiceConfig { sends_output: true, ..at_once() };
     let mut timeline = Timeline::new(&wanted);
     timeline.check(0, Ok(()));
-    let (failed, health) = (timeline.at(10), HostHealth { health: 0, boot: 7 });
+    let failed = timeline.at(10);
+    let health = HostHealth { health: 0, boot: 7 };
     let service = &mut timeline.service;
-    let (outcome, line) = (BROKEN, "x".repeat(120));
+    let outcome = BROKEN;
+    let line = "x".repeat(120);
     service.note_guard(failed);
     service.record_check(&CheckResult { outcome, line }, None, failed, &Metrics::new());
     assert_eq!(service.due_notes(failed, health).len(), 1);
@@ -160,7 +165,8 @@ fn check_that_cannot_look_only_stops_the_beats() {
         timeline.check(0, Ok(()));
         assert!(!timeline.check(1000, unclear()));
         assert_eq!(timeline.beats(1000), []);
-        let (now, service) = (timeline.at(1000), &mut timeline.service);
+        let now = timeline.at(1000);
+        let service = &mut timeline.service;
         assert!(service.report_due().is_none() && service.due_restart(None, now).is_none());
         let answer = service.failure(now);
         assert!(matches!(answer, Some(Liveness::Unconfirmed(_))));
@@ -176,7 +182,8 @@ fn stopped_agent_announces_a_service_that_it_could_check_until_just_now() {
         timeline.check(0, Ok(()));
         timeline.check(5, outcome);
         assert!(!timeline.is_alive(5));
-        let (now, health) = (timeline.at(second), HostHealth { health: 0, boot: 7 });
+        let now = timeline.at(second);
+        let health = HostHealth { health: 0, boot: 7 };
         let beat = timeline.service.restart_beat(Duration::from_mins(5), now, health);
         assert_eq!(beat.is_some(), announces);
     }

@@ -142,7 +142,9 @@ fn job_runs_exactly_while_its_host_reaches_a_majority_that_sees_it_up() {
 #[test]
 fn refusal_says_what_is_missing() {
     let of = |votes: &[SessionVote], monitors| majority(votes, monitors, at(20));
-    let (open, ended, abstains) = (vote(12, Some(10)), vote(11, Some(10)), vote(20, None));
+    let open = vote(12, Some(10));
+    let ended = vote(11, Some(10));
+    let abstains = vote(20, None);
     assert_eq!(of(&[open], 1), Ok(at(21)));
     assert_eq!(of(&[ended], 1), Err(NoMajority::TooFew(0)));
     assert_eq!(of(&[open, ended], 2), Err(NoMajority::TooFew(1)));

@@ -85,7 +85,8 @@ enum Stream {
 impl Capture {
     /// Redirects the output of a command. Drop `command` once it is started, because it holds the pipes open.
     pub fn start(command: &mut Command) -> io::Result<Self> {
-        let ((stdout, to_stdout), (stderr, to_stderr)) = (io::pipe()?, io::pipe()?);
+        let (stdout, to_stdout) = io::pipe()?;
+        let (stderr, to_stderr) = io::pipe()?;
         command.stdout(to_stdout).stderr(to_stderr);
         let pipes = vec![(Stream::Stdout, stdout), (Stream::Stderr, stderr)];
         let deadline = Arc::<OnceLock<Instant>>::default();
@@ -103,7 +104,8 @@ impl Capture {
 
 /// Copies the pipes until they are closed, or empties them once more after the deadline.
 fn copy(mut pipes: Vec<(Stream, PipeReader)>, deadline: &OnceLock<Instant>) -> Captured {
-    let (mut captured, mut buffer) = (Captured::default(), vec![0; PIPE_SIZE]);
+    let mut captured = Captured::default();
+    let mut buffer = vec![0; PIPE_SIZE];
     let mut is_last = false;
     while !pipes.is_empty() && !is_last {
         is_last = deadline.get().is_some_and(|&end| Instant::now() >= end);

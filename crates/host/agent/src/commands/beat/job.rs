@@ -60,13 +60,11 @@ pub(super) async fn report(
         )
         .await
     };
-    let (mut code, mut end) = (
-        None,
-        RunReport {
-            outcome: Some(if args.failed { Outcome::Failed } else { Outcome::SUCCESS }),
-            ..start
-        },
-    );
+    let mut code = None;
+    let mut end = RunReport {
+        outcome: Some(if args.failed { Outcome::Failed } else { Outcome::SUCCESS }),
+        ..start
+    };
     let mut capture = None;
     if let Some((program, arguments)) = args.command.split_first() {
         processes::adopt()?;
@@ -87,7 +85,8 @@ pub(super) async fn report(
                 status = async { send(start, &[]).await; std::future::pending().await } => status,
             },
         };
-        (code, end.outcome) = (Some(status), Some(Outcome::Exit(status)));
+        code = Some(status);
+        end.outcome = Some(Outcome::Exit(status));
         end.duration = began.elapsed().as_millis().try_into().ok();
     }
     let mut stop = stop_signal()?;
@@ -126,7 +125,8 @@ async fn deliver(
     key: Key,
     patience: Duration,
 ) -> Result<(), String> {
-    let (address, socket) = (monitor.first_lookup().await?, BeatSocket::open([key; 2]).await);
+    let address = monitor.first_lookup().await?;
+    let socket = BeatSocket::open([key; 2]).await;
     let link = Link { monitor, address, socket };
     let name = &link.monitor.name;
     let mut error = format!("no ack from {name}: it is down, or has another key");

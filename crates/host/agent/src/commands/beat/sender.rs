@@ -149,7 +149,8 @@ impl Sender {
         let mut tick = beats_every(interval);
         let mut beats = 0;
         // The last beat if it asked for an ack, and when it is sent again.
-        let (mut last, mut repeat) = (None, Instant::now());
+        let mut last = None;
+        let mut repeat = Instant::now();
         loop {
             tokio::select! {
                 // No beat is sent when the end is known.
@@ -274,7 +275,9 @@ impl Sender {
         if answer == BeatAnswer::Refused(BeatFate::Stale) {
             // Numbers start again.
             for to in &mut self.monitors {
-                (to.sent, to.acked, to.before) = (0, 0, 0);
+                to.sent = 0;
+                to.acked = 0;
+                to.before = 0;
             }
         }
         let monitors = self.monitors.iter_mut();
@@ -284,7 +287,8 @@ impl Sender {
                 // Each beat has at most one ack.
                 BeatAnswer::Acked(_) if to.acked >= message.seq => {}
                 BeatAnswer::Acked(ack) => {
-                    (to.acked, to.refused) = (message.seq, None);
+                    to.acked = message.seq;
+                    to.refused = None;
                     to.counts.acked += 1;
                     to.counts.last_ack = Some(clock::realtime());
                     self.expected = self.expected.into_iter().chain(ack.interval).min();

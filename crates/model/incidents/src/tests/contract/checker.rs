@@ -173,7 +173,8 @@ impl Checker {
                     if debt.removed.take().is_none()
                         && debt.last_listed.is_none_or(|at| now > at + 60) =>
                 {
-                    (debt.boot, debt.downtime) = (Some(if is_start { 0 } else { now + 300 }), 0);
+                    debt.boot = Some(if is_start { 0 } else { now + 300 });
+                    debt.downtime = 0;
                 }
                 (true, false) if debt.out > 0 && debt.has_answered => {
                     let has_paged =
@@ -193,7 +194,8 @@ impl Checker {
             debt.out = if is_out { debt.out + 1 } else { 0 };
             debt.has_answered |= host.is_up || is_out && host.outage != Some("down");
             if is_out {
-                (debt.downtime, debt.last_out) = (debt.downtime + 1, now);
+                debt.downtime = debt.downtime + 1;
+                debt.last_out = now;
             } else if now >= debt.last_out + self.resolve_after {
                 debt.downtime = 0;
             }
@@ -231,7 +233,8 @@ impl Checker {
         let page = &firing[id];
         let [down, size] = page.total().unwrap_or([1, 1]);
         let latest = page.time + 2 + if 2 * down >= size { 12 * 5 } else { 0 };
-        let (mut groups, mut dead) = (BTreeSet::new(), 0);
+        let mut groups = BTreeSet::new();
+        let mut dead = 0;
         for (number, (host, debt)) in hosts.iter().zip(&mut self.debts).enumerate() {
             if now > page.time && (host.silent_since.is_none() || debt.alerts.contains_key(id)) {
                 continue;
@@ -263,8 +266,8 @@ impl Checker {
             }
         }
         for group in groups {
-            let (group, level) =
-                (self.domains.entry(group).or_default(), usize::from(page.is_critical));
+            let group = self.domains.entry(group).or_default();
+            let level = usize::from(page.is_critical);
             group.pages[level].push(now);
             group.pages[level].retain(|&at| now <= at + 1_800 + AT_ONCE);
             group.is_in_backoff[level] |= group.pages[level].len() >= 3;
@@ -296,8 +299,8 @@ impl Checker {
                 }) >= count(zone, &|host, _| host.is_listed)
         };
         for (&number, in_domain) in &members {
-            let (domain, first) =
-                (self.domains.entry(number).or_default(), &in_domain[0].0.domains);
+            let domain = self.domains.entry(number).or_default();
+            let first = &in_domain[0].0.domains;
             let removed = count(number, &|_, debt| matches!(debt.removed, Some((_, false))));
             // Hosts that have never answered count when the time to boot of one of them ends.
             let booted = count(number, &|_, debt| {
@@ -335,7 +338,8 @@ impl Checker {
                 host.is_up && !host.is_in_maintenance || host.lacks_service() && debt.owed == 0
             };
             if count(number, &works) > 0 {
-                (domain.none_up, domain.last_up) = (Some(0).filter(|_| number == first[0]), now);
+                domain.none_up = Some(0).filter(|_| number == first[0]);
+                domain.last_up = now;
             } else if has_paged_since(number, domain.last_up) {
                 domain.none_up = domain.none_up.map(|time| time.min(300));
             } else if count(number, &|_, debt| {

@@ -97,13 +97,15 @@ impl RandomFleet {
             self.hosts[index].domains[level] == self.hosts[first].domains[level]
                 && (index == first || random.random_bool(share))
         });
-        let (now, group) = (self.now, random.random_range(0..7));
+        let now = self.now;
+        let group = random.random_range(0..7);
         let spread = *[1, 1, 1, 20, 200].choose(random).unwrap();
         let kind = IncidentKind::ALL[*[0, 0, 0, 0, 1, 2].choose(random).unwrap()];
         let crash_loop = [now + 1_500, random.random_range(5..400), random.random_range(14..130)];
         println!("{now}: event {event} {kind:?} {chosen:?}");
         for index in chosen {
-            let (host, machine) = (&mut self.hosts[index], &mut self.machines[index]);
+            let host = &mut self.hosts[index];
+            let machine = &mut self.machines[index];
             let before = (host.is_listed, machine.name, machine.group);
             match event {
                 0..6 => {
@@ -123,7 +125,8 @@ impl RandomFleet {
                 _ => {}
             }
             if before != (host.is_listed, machine.name, machine.group) {
-                (machine.pinged, machine.has_answered) = (now, false);
+                machine.pinged = now;
+                machine.has_answered = false;
             }
         }
         if event > 10 {
@@ -134,13 +137,15 @@ impl RandomFleet {
     /// Forgets all verdicts, as a lone monitor without its storage does.
     pub fn forget(&mut self) {
         for machine in &mut self.machines {
-            (machine.pinged, machine.has_answered) = (self.now, false);
+            machine.pinged = self.now;
+            machine.has_answered = false;
         }
     }
 
     pub fn reload(&mut self) {
         self.shift = (self.shift + 1) % 3;
-        let (mut fleet, mut sets) = (Fleet::default(), LabelSets::default());
+        let mut fleet = Fleet::default();
+        let mut sets = LabelSets::default();
         fleet.groups = (0..7).map(|group| Group::named(&format!("g{group}"))).collect();
         fleet.targets = vec![None; self.shift].into();
         let id = |machine: &Machine| TargetId {
@@ -148,10 +153,12 @@ impl RandomFleet {
             target: machine.name.to_string().into(),
         };
         for (number, machine) in self.machines.iter().enumerate() {
-            let (rack, switch) = (number / self.rack_size, number - number % self.rack_size);
+            let rack = number / self.rack_size;
+            let switch = number - number % self.rack_size;
             let has_parent = self.has_switches && self.hosts[switch].is_listed;
             let parent = has_parent.then(|| id(&self.machines[switch]));
-            let (host, site) = (&mut self.hosts[number], rack % self.sites);
+            let host = &mut self.hosts[number];
+            let site = rack % self.sites;
             // The names of racks repeat in each site.
             let labels = [
                 ("site", site),
@@ -161,7 +168,8 @@ impl RandomFleet {
             ];
             let mut labels = labels.map(|(name, value)| (name, value.to_string())).to_vec();
             labels.extend(host.owner.clone().map(|owner| ("team", owner)));
-            let (group, network) = (format!("group=g{}", machine.group), number / 256);
+            let group = format!("group=g{}", machine.group);
+            let network = number / 256;
             let behind = parent.as_ref().map(|id| format!("parent={}/{}", id.group, id.target));
             if host.is_listed || host.domains.is_empty() {
                 host.labels =
@@ -213,8 +221,9 @@ impl RandomFleet {
     pub fn tick(&mut self) {
         self.now += 1;
         for (number, (host, machine)) in self.hosts.iter_mut().zip(&mut self.machines).enumerate() {
-            let (now, phase, [end, up, down]) =
-                (self.now, number as u64 * 3 % 5, machine.crash_loop);
+            let now = self.now;
+            let phase = number as u64 * 3 % 5;
+            let [end, up, down] = machine.crash_loop;
             if now < end {
                 let is_down = (now + 37 * number as u64) % (up + down) < down;
                 machine.fault =

@@ -99,7 +99,8 @@ impl TrackedHosts {
     /// Single hosts and shared causes wait for two minutes.
     pub fn new(count: u32, layout: ServiceLayout) -> Self {
         let mut fleet = Arc::unwrap_or_clone(fleet(count, false));
-        (fleet.groups, fleet.classes) = (Vec::new(), Vec::new());
+        fleet.groups = Vec::new();
+        fleet.classes = Vec::new();
         let mut targets: Vec<_> = fleet.targets.iter().cloned().collect();
         let policy = SessionPolicy { timeout: 0, interval: 0, critical_after: 2 };
         let mut shared = BTreeMap::new();
@@ -148,7 +149,8 @@ impl TrackedHosts {
 
     /// Forgets the pages so far, and counts the time from now.
     pub fn begin(&mut self) {
-        (self.began, self.pages) = (self.time, Vec::new());
+        self.began = self.time;
+        self.pages = Vec::new();
     }
 
     fn touch(&mut self, host: u32) {

@@ -106,7 +106,8 @@ impl<T> HostMap<T> {
 
 #[test]
 fn host_map_behaves_like_a_tree() {
-    let (mut map, mut tree) = (HostMap::default(), std::collections::BTreeMap::new());
+    let mut map = HostMap::default();
+    let mut tree = std::collections::BTreeMap::new();
     for step in 0..5_000 {
         let random = heartprobe_fleet::mix(step);
         let host = TargetIndex((random >> 32) as u32 % 200);

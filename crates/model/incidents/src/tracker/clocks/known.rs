@@ -89,7 +89,8 @@ impl<'a> KnownHosts<'a> {
 
     /// Returns the same for a host with this kind of symptom.
     pub fn reaches_with(&self, headline: &Headline, host: TargetIndex, kind: IncidentKind) -> bool {
-        let (notified, needed) = (self.audience_of(headline), self.audience_for(host, kind, None));
+        let notified = self.audience_of(headline);
+        let needed = self.audience_for(host, kind, None);
         needed.owner == notified.owner
             && (needed.severity <= notified.severity || headline.pattern.ticket().is_some())
     }

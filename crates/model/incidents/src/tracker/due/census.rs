@@ -163,7 +163,9 @@ impl Census {
         topology: &[String],
         hosts: &mut dyn Iterator<Item = TargetIndex>,
     ) {
-        let (mut by_zone, mut previous, mut cohort) = (HashMap::default(), None, 0);
+        let mut by_zone = HashMap::default();
+        let mut previous = None;
+        let mut cohort = 0;
         for (host, target) in hosts.filter_map(|host| Some((host, fleet.target(host)?))) {
             let traits = Some((target.class, target.labels));
             if std::mem::replace(&mut previous, traits) != traits {
@@ -184,7 +186,8 @@ impl Census {
             let labels = labels.iter().map(|&(name, value)| (name.into(), value.into()));
             IncidentScope::Labels(labels.collect::<BTreeSet<_>>().into_iter().collect())
         };
-        let (mut domains, mut wider) = (BTreeSet::new(), None);
+        let mut domains = BTreeSet::new();
+        let mut wider = None;
         for level in 1..=zone.len() {
             let domain = self.number(&scope(&zone[..level]));
             self.domains[domain].wider = wider.replace(domain);
@@ -216,7 +219,8 @@ impl Census {
             let is_group = matches!(scope, IncidentScope::Labels(labels)
                 if labels.len() == 1 && labels[0].0 == "group");
             let is_part = matches!(scope, IncidentScope::Parent(_));
-            let (number, scope) = (self.domains.len(), PackedScope::new(scope));
+            let number = self.domains.len();
+            let scope = PackedScope::new(scope);
             let rehash = |&known: &DomainIndex| hash(&self.domains[known].scope);
             self.numbers.insert_unique(hash(&scope), number, rehash);
             self.changed.push(number);
@@ -296,7 +300,8 @@ impl Census {
         let Some(services) = &mut self.services else {
             return;
         };
-        let (state, mut is_changed) = (known.clocks.get(host), false);
+        let state = known.clocks.get(host);
+        let mut is_changed = false;
         for (number, service) in known.fleet.services_of(host) {
             is_changed |= services.set(number, standing::of_service(state, whole, &service.name));
         }

@@ -39,7 +39,8 @@ pub struct Deadlines {
 impl Deadlines {
     /// Returns when a host is due if it stays down.
     pub fn deadline(&self, known: KnownHosts<'_>, host: TargetIndex) -> Option<(Clock, Rule)> {
-        let (class, state) = (class_of(known.fleet, host)?, known.clocks.get(host)?);
+        let class = class_of(known.fleet, host)?;
+        let state = known.clocks.get(host)?;
         let plain = state.due_after(class.incident_after)?;
         let extended = state.due_after(class.incident_after + class.incident_backoff)?;
         Some(match self.backoff_end(known, host) {
@@ -54,7 +55,8 @@ impl Deadlines {
 
     /// Returns when the backoff of a host ends, unless another host of its group dies.
     fn backoff_end(&self, known: KnownHosts<'_>, host: TargetIndex) -> Option<Clock> {
-        let (class, audience) = (class_of(known.fleet, host)?, known.audience(host));
+        let class = class_of(known.fleet, host)?;
+        let audience = known.audience(host);
         // Services start late on hosts that reboot, so the backoff of deaths also holds them back.
         let of_deaths = Audience { service: None, ..audience.clone() };
         let backoffs = self.backoffs.get(group_of(known.fleet, host))?.iter();

@@ -22,11 +22,13 @@ pub fn records_of(
     left: Option<Clock>,
     (clock, time): (Clock, u64),
 ) -> impl Iterator<Item = (u64, HostRecord)> {
-    let (fleet, mut room) = (known.fleet, MAX_REMOVED);
+    let fleet = known.fleet;
+    let mut room = MAX_REMOVED;
     let groups: Vec<_> = (fleet.groups.iter().map(|group| Group::key(&group.name))).collect();
     let departure = move |host| {
         let target = fleet.target(host)?;
-        let (state, unjudged) = (known.clocks.get(host), known.inventory.unjudged(host));
+        let state = known.clocks.get(host);
+        let unjudged = known.inventory.unjudged(host);
         let mut history = state.map(|state| state.history).or(unjudged).unwrap_or_default();
         let is_unjudged = unjudged.is_some()
             || state.is_some_and(|state| state.condition == HostCondition::Silent);

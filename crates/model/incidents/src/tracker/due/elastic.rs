@@ -55,7 +55,8 @@ impl ElasticGroups {
 
     /// Returns whether a failed host needs no page of its own.
     pub fn excuses(&self, known: KnownHosts<'_>, host: TargetIndex) -> bool {
-        let (fleet, settings) = (known.fleet, &known.inventory.settings);
+        let fleet = known.fleet;
+        let settings = &known.inventory.settings;
         let is_among_last = |since| {
             let verdict = known.history(host).downtime.since();
             verdict.is_none_or(|down_since| since <= down_since + 2 * interval_of(fleet, host))

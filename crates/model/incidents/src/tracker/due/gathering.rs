@@ -24,7 +24,8 @@ pub fn end_of(
     times: Times,
 ) -> Option<Clock> {
     let candidate = waiting.get(host)?;
-    let (class, state) = (class_of(known.fleet, host)?, known.clocks.get(host)?);
+    let class = class_of(known.fleet, host)?;
+    let state = known.clocks.get(host)?;
     let mut gathered = waiting.gathered(candidate, class, state.overdue(class))?;
     // Agents check at different moments, by default up to five seconds apart.
     if state.restart_end().is_some() {

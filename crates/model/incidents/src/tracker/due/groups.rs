@@ -136,7 +136,8 @@ impl Groups {
         self.find_lost_services(known, census, &changed);
         for domain in changed {
             let name = self.all[domain].name.clone();
-            let (key, none_up) = (Group::key(&name), self.elastic.none_up_since(&name));
+            let key = Group::key(&name);
+            let none_up = self.elastic.none_up_since(&name);
             let before = self.short.remove(&key);
             self.unannounced.remove(&key);
             let hosts = headcounts.remove(&domain).unwrap_or_default();
@@ -199,9 +200,13 @@ impl Groups {
         use Standing::{
             Announced, Gathering, Maintenance, Pending, Stale, Unannounced, Unanswered, Up,
         };
-        let (group, counts) = (&self.all[domain], &census[domain]);
-        let (name, key, needed) = (&*group.name, Group::key(&group.name), needed(group));
-        let (mut up, is_elastic) = (counts.count(&[Up]), group.min_up.is_some());
+        let group = &self.all[domain];
+        let counts = &census[domain];
+        let name = &*group.name;
+        let key = Group::key(&group.name);
+        let needed = needed(group);
+        let mut up = counts.count(&[Up]);
+        let is_elastic = group.min_up.is_some();
         // Services that have paged do not run the group's clock, or they would hide or hasten its
         // next failure. But their hosts do not replace one that took the last of a service along.
         let memory = self.memories.get(name);
@@ -219,7 +224,8 @@ impl Groups {
         if (up > 0 || is_elastic) && !self.times.contains_key(name) {
             self.times.entry(name.to_owned()).or_default();
         }
-        let (time, memory) = (self.times.get_mut(name)?, self.memories.get_mut(name));
+        let time = self.times.get_mut(name)?;
+        let memory = self.memories.get_mut(name);
         let working = up + hosts.silent;
         if working >= needed || name == AUTO_GROUP && counts.listed() == 0 {
             if let Some(memory) = memory {
@@ -278,7 +284,8 @@ impl Groups {
         shortage: &Shortage,
     ) -> Option<Clock> {
         use Standing::{Gathering, Pending, Unannounced, Up};
-        let (name, counts) = (&*shortage.group.name, &census[shortage.domain]);
+        let name = &*shortage.group.name;
+        let counts = &census[shortage.domain];
         let time = self.times.get(name)?;
         let may_suffice = known.fleet.is_incomplete(name)
             || shortage.hosts.maintained + counts.count(&[Up, Pending]) - shortage.hosts.failed
@@ -382,7 +389,8 @@ fn labels_of(group: &Group) -> BTreeMap<String, String> {
 }
 
 pub fn add_recipient(known: KnownHosts<'_>, all: &mut Vec<Recipient>, host: TargetIndex) {
-    let (fleet, owner) = (known.fleet, known.audience(host).owner);
+    let fleet = known.fleet;
+    let owner = known.audience(host).owner;
     let Some(target) = fleet.target(host) else {
         return;
     };

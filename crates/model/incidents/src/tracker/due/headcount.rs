@@ -45,7 +45,8 @@ pub fn take(
     groups: impl Iterator<Item = DomainIndex>,
 ) -> HashMap<DomainIndex, Headcount> {
     use Standing::{Announced, Elastic, Gathering, Maintenance, Pending};
-    let (fleet, settings) = (known.fleet, step.settings);
+    let fleet = known.fleet;
+    let settings = step.settings;
     let unclear = groups
         .filter(|&group| census[group].count(&[Gathering, Pending, Maintenance, Elastic]) > 0);
     let mut all: HashMap<_, _> = unclear.map(|group| (group, Headcount::default())).collect();

@@ -24,7 +24,8 @@ pub fn index(
     let mut entries = HashMap::default();
     // Reading each host would miss the cache. Announced hosts are counted below, and a host
     // that is silent, booting, out of service or in maintenance never has the standing `Up`.
-    let (census, mut others) = (&stage.census, known.clocks.hosts());
+    let census = &stage.census;
+    let mut others = known.clocks.hosts();
     others.retain(|&host| !matches!(census.standing(host), Standing::Announced | Standing::Up));
     for host in others {
         let Some(state) = known.clocks.get(host) else {

@@ -45,8 +45,8 @@ pub fn describe(
     is_lone: bool,
     has_left_healthy: bool,
 ) -> String {
-    let (first, listed) =
-        (short[0], short.iter().map(|shortage| census[shortage.domain].listed()).sum());
+    let first = short[0];
+    let listed = short.iter().map(|shortage| census[shortage.domain].listed()).sum();
     let state = match lack(short, false) {
         _ if listed == 0 => "no host is listed",
         _ if is_lone => {
@@ -116,7 +116,8 @@ fn last_with_service(
     facts: &Facts<'_>,
     had_several: impl Fn(&HostTally, u64, Option<&str>) -> bool,
 ) -> Vec<DueDomain> {
-    let (census, mut groups) = (facts.census, BTreeMap::<_, Vec<_>>::new());
+    let census = facts.census;
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
     let Some(services) = census.services() else {
         return Vec::new();
     };
@@ -134,7 +135,8 @@ fn last_with_service(
             groups.entry(group).or_default().push(host);
         }
     }
-    let (known, domains) = (facts.known, groups.keys().copied());
+    let known = facts.known;
+    let domains = groups.keys().copied();
     let others = headcount::take(known, census, facts.step, facts.clock, domains);
     groups.retain(|group, _| others.get(group).is_none_or(|hosts| !hosts.is_unsure));
     let due = |(domain, hosts)| DueDomain { rule: Rule::LastHost, domain, hosts };
@@ -254,7 +256,8 @@ fn unreported<'a>(
 /// Returns how long ago an elastic group lost its last host, if it was already short by then. A
 /// monitor that was away finds both at once, and cannot tell when they happened.
 fn age_of_later_loss(facts: &Facts<'_>, shortage: &Shortage) -> Option<Duration> {
-    let (groups, name) = (facts.groups, &shortage.group.name);
+    let groups = facts.groups;
+    let name = &shortage.group.name;
     let age = facts.clock.saturating_sub(groups.elastic.none_up_since(name)?);
     (age + MAX_VERDICT_WAIT < facts.step.age_of(groups.since(name))).then_some(age)
 }

@@ -73,7 +73,8 @@ pub fn derive(
         Occasion::Listed { is_booting: true } => Standing::Pending,
         Occasion::Listed { is_booting: false } => Standing::Up,
         Occasion::Changed(counted_by) => {
-            let (state, condition) = (known.clocks.get(host), known.clocks.condition(host));
+            let state = known.clocks.get(host);
+            let condition = known.clocks.condition(host);
             let may_be_out = Topic::of_condition(condition)
                 .is_some_and(|topic| topic.kind.is_outage())
                 || known.history(host).is_new()

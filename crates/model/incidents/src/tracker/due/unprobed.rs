@@ -29,14 +29,17 @@ pub fn tickets(facts: &Facts<'_>) -> Vec<Decision> {
 /// Rule 3 applies to such hosts when they have had five minutes to answer, so that a lost disk
 /// cannot turn a lost site into a ticket. Also returns when the next of them has had that time.
 pub fn emergencies(facts: &Facts<'_>) -> (Vec<Decision>, Option<Clock>) {
-    let (census, clocks) = (facts.census, facts.clocks);
+    let census = facts.census;
+    let clocks = facts.clocks;
     let due = |&host: &TargetIndex| {
-        let (state, origin) = (clocks.get(host)?, facts.fleet.target(host)?.origin);
+        let state = clocks.get(host)?;
+        let origin = facts.fleet.target(host)?.origin;
         let had_no_time = origin == Origin::Configured || state.history.past == Past::Unknown;
         let boot = state.history.boot + Duration::from_millis(BOOT_TIME) * u32::from(had_no_time);
         Some(state.excused_until().max(boot))
     };
-    let (mut decisions, mut timers) = (tickets(facts), Vec::new());
+    let mut decisions = tickets(facts);
+    let mut timers = Vec::new();
     for Decision { rule, topic, hosts, .. } in &mut decisions {
         let is_new = hosts.iter().filter_map(due).any(|due| due <= facts.now);
         let tickets = facts.open.iter().filter(|open| topic.matches(open.headline()));

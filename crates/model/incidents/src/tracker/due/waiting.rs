@@ -86,7 +86,8 @@ impl Waiting {
         let outage =
             before.as_ref().filter(|earlier| earlier.topic.kind.is_outage() && state.is_out());
         let since = outage.and_then(|earlier| earlier.since);
-        let (hold, is_unwatched) = (state.excused_until(), topic.kind == IncidentKind::Unwatched);
+        let hold = state.excused_until();
+        let is_unwatched = topic.kind == IncidentKind::Unwatched;
         // The verdicts that end an allowance early are gathered like any others.
         let is_cut_short = |earlier: &Candidate| {
             state.is_out() && state.history.allowance.is_zero() && earlier.hold > clock.max(hold)
@@ -127,7 +128,8 @@ impl Waiting {
         {
             candidate.since.get_or_insert(clock);
         } else {
-            (candidate.since, candidate.phase) = (None, Phase::Gathering);
+            candidate.since = None;
+            candidate.phase = Phase::Gathering;
         }
         self.hosts.insert(host, candidate);
     }
@@ -256,7 +258,8 @@ impl Waiting {
         class: &Class,
         overdue: Option<Clock>,
     ) -> Option<Clock> {
-        let (since, kind) = (candidate.since?, candidate.topic.kind);
+        let since = candidate.since?;
+        let kind = candidate.topic.kind;
         // Hosts that fail together are pinged up to an interval apart. By default all are
         // critical before the first is dead.
         let notice = match kind {

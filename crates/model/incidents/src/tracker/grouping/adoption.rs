@@ -27,7 +27,8 @@ pub struct Offers {
 impl Offers {
     /// Notes the offered incidents of hosts, and returns them by scope.
     pub fn hear(&mut self, offers: &[Headline], clock: Clock) -> Vec<Vec<Headline>> {
-        let (before, mut offers) = (std::mem::take(&mut self.heard), offers.to_vec());
+        let before = std::mem::take(&mut self.heard);
+        let mut offers = offers.to_vec();
         offers.retain(|offer| offer.is_of_hosts() && offer.pattern != Pattern::Restarts);
         let heard = |offer: &Headline| before.get(&offer.id).copied().unwrap_or(clock);
         self.heard = offers.iter().map(|offer| (offer.id.clone(), heard(offer))).collect();
@@ -70,12 +71,15 @@ pub fn fits(facts: &Facts<'_>, topic: &Topic, host: TargetIndex) -> bool {
 
 /// Returns the decision behind another monitor's incident, and its time on this one's clock.
 fn reconstruct(facts: &Facts<'_>, offer: &Headline, heard: Clock) -> (Decision, Clock) {
-    let (topic, clocks, clock) = (Topic::of(offer), facts.clocks, facts.clock);
+    let topic = Topic::of(offer);
+    let clocks = facts.clocks;
+    let clock = facts.clock;
     let by_wall_clock = clock.saturating_sub(facts.step.age_of(offer.opened));
     let is_news = heard > facts.watching + CATCH_UP && heard <= by_wall_clock + MAX_SKEW;
     let opened = if is_news { heard } else { by_wall_clock };
     let is_excused = |host| {
-        let (groups, group) = (&facts.groups.elastic, group_of(facts.fleet, host));
+        let groups = &facts.groups.elastic;
+        let group = group_of(facts.fleet, host);
         if !topic.kind.is_outage() {
             return facts.known.is_elastic(host) && !elastic::heeds(facts.fleet, host, topic.kind);
         }

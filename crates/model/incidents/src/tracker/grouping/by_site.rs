@@ -97,7 +97,8 @@ fn is_everywhere(
     topic: &Topic,
     scope: &IncidentScope,
 ) -> bool {
-    let (domains, extent) = (&sites.domains, sites.domains.extent(scope));
+    let domains = &sites.domains;
+    let extent = sites.domains.extent(scope);
     let Extent::Domains(wanted) = &extent else {
         return true;
     };

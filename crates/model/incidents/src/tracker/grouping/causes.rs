@@ -33,7 +33,8 @@ pub fn shared(facts: &Facts<'_>, topic: &Topic) -> (Vec<Decision>, Vec<TargetInd
         (facts.waiting.waits_since(**host)).is_none_or(|since| facts.now <= since + window)
     };
     let rule = |finding: &FailedScope| {
-        let (hosts, shared) = (&finding.hosts, MIN_SHARED_HOSTS as usize);
+        let hosts = &finding.hosts;
+        let shared = MIN_SHARED_HOSTS as usize;
         let mut causes = hosts.clone();
         causes.retain(|&host| {
             has(&new, host) && emergencies::wider_zone(facts, host, &spreading).is_none()
@@ -104,7 +105,8 @@ fn is_group_in_fine_zone(facts: &Facts<'_>, scope: &IncidentScope) -> bool {
 
 /// Returns the hosts that are silent, or have failed within two intervals of the `first`.
 fn simultaneous(facts: &Facts<'_>, first: TargetIndex, hosts: &[TargetIndex]) -> Vec<TargetIndex> {
-    let (since, window) = (facts.waiting.waits_since(first), 2 * interval_of(facts.fleet, first));
+    let since = facts.waiting.waits_since(first);
+    let window = 2 * interval_of(facts.fleet, first);
     let is_near = |&host: &TargetIndex| {
         (facts.waiting.waits_since(host).zip(since))
             .is_none_or(|(host_since, since)| host_since.abs_diff(since) <= window)

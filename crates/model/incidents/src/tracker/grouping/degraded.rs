@@ -68,7 +68,8 @@ pub fn decide(facts: &Facts<'_>, topic: &Topic, due: &[TargetIndex]) -> Vec<Deci
 
 /// Drops the lone hosts of the elastic groups that have enough sound ones.
 fn drop_spare(facts: &Facts<'_>, topic: &Topic, lone: &mut Vec<TargetIndex>) {
-    let (census, mut unwell) = (facts.census, HashMap::<_, u32>::default());
+    let census = facts.census;
+    let mut unwell = HashMap::<_, u32>::default();
     for group in lone.iter().filter_map(|&host| census.group_of(host)) {
         *unwell.entry(group).or_default() += 1;
     }

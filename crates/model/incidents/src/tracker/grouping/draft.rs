@@ -26,7 +26,9 @@ use crate::{
 /// Returns the headline for the hosts of one owner, without an id.
 pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
     let Decision { rule, topic, scope, hosts, .. } = decision;
-    let (kind, step, domains) = (topic.kind, facts.step, facts.domains());
+    let kind = topic.kind;
+    let step = facts.step;
+    let domains = facts.domains();
     let removed = || decision.removed.iter().map(|(_, host)| host);
     let measured = step.view.measure(kind, hosts).filter(|_| *scope != IncidentScope::Other);
     let usual = measured.and_then(|measured| measured.severity(scope));
@@ -43,7 +45,8 @@ pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
         _ => (Pattern::Outage, severity),
     };
 
-    let (extent, mut inside) = (domains.extent(scope), hosts.clone());
+    let extent = domains.extent(scope);
+    let mut inside = hosts.clone();
     let is_in_scope = domains.scope_filter(scope);
     inside.retain(|&host| is_in_scope(host));
     let count = (hosts.len() + removed().len()) as u32;
@@ -242,7 +245,8 @@ fn cause(
             )
         }
         _ => {
-            let (count, total) = (hosts.len(), total as usize);
+            let count = hosts.len();
+            let total = total as usize;
             let is_part = 2 * count < total || count <= MAX_NAMES && count < total;
             let names = (topic.kind.is_outage() && is_part).then(|| names(facts, decision, naming));
             match names {

@@ -33,7 +33,8 @@ fn earlier_parts(facts: &Facts<'_>, headline: &Headline) -> Vec<Reference> {
     if headline.is_single() || headline.pattern.ticket().is_some() {
         return Vec::new();
     }
-    let (topic, domains) = (Topic::of(headline), facts.domains());
+    let topic = Topic::of(headline);
+    let domains = facts.domains();
     let extent = domains.extent(&headline.scope);
     let is_part = |open: &&OpenIncident| {
         let earlier = open.headline();

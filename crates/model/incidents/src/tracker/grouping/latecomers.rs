@@ -32,12 +32,14 @@ pub struct Latecomers {
 
 impl Latecomers {
     pub fn find(facts: &Facts<'_>) -> Self {
-        let (waiting, clock) = (facts.waiting.iter(), facts.clock);
+        let waiting = facts.waiting.iter();
+        let clock = facts.clock;
         let waiting = waiting.filter(|(_, candidate)| {
             candidate.phase == Phase::Gathering
                 && (candidate.hold <= clock || candidate.topic.kind == IncidentKind::Unwatched)
         });
-        let (mut hosts, mut window) = (Vec::new(), Duration::ZERO);
+        let mut hosts = Vec::new();
+        let mut window = Duration::ZERO;
         let mut machines = Vec::new();
         for (host, candidate) in waiting {
             hosts.push(host);
@@ -58,7 +60,8 @@ impl Latecomers {
 
     /// Returns the hosts that belong to the incident at this position, and still wait.
     pub fn of(&self, facts: &Facts<'_>, at: usize) -> Vec<TargetIndex> {
-        let (open, headline) = (&facts.open[at], facts.open[at].headline());
+        let open = &facts.open[at];
+        let headline = facts.open[at].headline();
         let mut members = if headline.is_single() {
             let machine = open
                 .affected()
@@ -217,7 +220,8 @@ pub fn late_parents(facts: &Facts<'_>, hosts: &[TargetIndex]) -> Vec<Decision> {
 
 /// Returns whether rule 3 still counts half of the hosts behind a parent.
 fn has_emergency_behind(facts: &Facts<'_>, parent: TargetIndex) -> bool {
-    let (domains, census) = (facts.domains(), facts.census);
+    let domains = facts.domains();
+    let census = facts.census;
     (domains.as_parent(parent))
         .and_then(|domain| census.find(&domains.all[domain].scope))
         .is_some_and(|domain| census[domain].is_emergency_with(&[Standing::Gathering]))

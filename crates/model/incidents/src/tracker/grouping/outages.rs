@@ -33,9 +33,11 @@ pub fn at_deadline(
     if due.is_empty() {
         return Vec::new();
     }
-    let (fleet, searched) = (facts.fleet, rules::unannounced(facts, topic, Phase::Searched));
+    let fleet = facts.fleet;
+    let searched = rules::unannounced(facts, topic, Phase::Searched);
     let spreading = facts.spreading();
-    let (mut zones, mut groups) = (BTreeMap::new(), BTreeMap::new());
+    let mut zones = BTreeMap::new();
+    let mut groups = BTreeMap::new();
     for (&host, &rule) in due {
         if let Some(wider) = emergencies::wider_zone(facts, host, &spreading) {
             zones.entry(wider).or_insert_with(Vec::new).push(host);
@@ -113,7 +115,8 @@ pub fn at_deadline(
 /// Returns whether a lone host has waited together with others of its group, which would page
 /// within seconds.
 fn shares_deadline(facts: &Facts<'_>, machine: &[TargetIndex], group: &[TargetIndex]) -> bool {
-    let (fleet, host) = (facts.fleet, machine[0]);
+    let fleet = facts.fleet;
+    let host = machine[0];
     let soon = facts.now + 2 * interval_of(fleet, host);
     let is_alike = |&other: &TargetIndex| {
         other != host

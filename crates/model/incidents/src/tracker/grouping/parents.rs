@@ -48,7 +48,8 @@ pub fn outermost_dead<'a>(
         && parents.iter().all(is_down)
         && let Some(target) = facts.fleet.target(*first)
     {
-        (outermost, parents) = (Some(*first), facts.fleet.parents(target.class));
+        outermost = Some(*first);
+        parents = facts.fleet.parents(target.class);
     }
     outermost
 }

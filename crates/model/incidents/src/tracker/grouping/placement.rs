@@ -118,7 +118,8 @@ pub fn place(
 /// Returns the incident that succeeds one that has grown.
 pub fn successor(facts: &Facts<'_>, open: &OpenIncident, rule: Rule) -> (Placement, Decision) {
     let earlier = open.headline();
-    let (scope, hosts) = (earlier.scope.clone(), open.affected().collect());
+    let scope = earlier.scope.clone();
+    let hosts = open.affected().collect();
     let decision = Decision::new(rule, &Topic::of(earlier), scope, hosts);
     let mut draft = draft::headline(facts, &decision);
     draft.severity = draft.severity.max(earlier.severity);
@@ -132,7 +133,8 @@ fn same_scope(
     draft: &Headline,
     fits: impl Fn(&Headline) -> bool,
 ) -> Option<usize> {
-    let (topic, owner) = (Topic::of(draft), facts.known.audience_of(draft).owner);
+    let topic = Topic::of(draft);
+    let owner = facts.known.audience_of(draft).owner;
     facts.open.iter().rposition(|open| {
         let headline = open.headline();
         (headline.pattern, &headline.scope) == (draft.pattern, &draft.scope)

@@ -108,7 +108,8 @@ pub fn by_symptom(
     domain: DomainIndex,
     mut hosts: Vec<TargetIndex>,
 ) -> Vec<Decision> {
-    let (domain, mut topics) = (&facts.census[domain], BTreeMap::new());
+    let domain = &facts.census[domain];
+    let mut topics = BTreeMap::new();
     sort(&mut hosts);
     for host in hosts {
         let topic = facts.clocks.topic(host).unwrap_or(Topic::DOWN);
@@ -136,7 +137,8 @@ pub fn is_misnamed(facts: &Facts<'_>, scope: &IncidentScope, hosts: &[TargetInde
     let IncidentScope::Labels(labels) = scope else {
         return false;
     };
-    let (fleet, domains) = (facts.fleet, facts.domains());
+    let fleet = facts.fleet;
+    let domains = facts.domains();
     let extent = domains.extent(scope);
     let mut behind: BTreeMap<_, u32> = BTreeMap::new();
     for parent in hosts.iter().flat_map(|&host| domains.ancestors(host)) {

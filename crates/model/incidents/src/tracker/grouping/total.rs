@@ -23,7 +23,8 @@ pub fn add(facts: &Facts<'_>, draft: &mut Headline, part: &Decision, whole: &Dec
         }
         return;
     }
-    let (census, domains) = (facts.census, facts.domains());
+    let census = facts.census;
+    let domains = facts.domains();
     let is_in_scope = domains.scope_filter(&part.scope);
     let others = facts.clocks.iter().filter(|&(host, state)| {
         is_in_scope(host)

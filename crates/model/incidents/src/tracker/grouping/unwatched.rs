@@ -61,7 +61,9 @@ pub fn place(facts: &Facts<'_>, mut part: Decision, whole: &Decision) -> (Placem
 
 /// Names the scope that is cut off as a whole, or else the first of one owner's hosts.
 fn location(facts: &Facts<'_>, part: &[TargetIndex], whole: &[TargetIndex]) -> String {
-    let (fleet, domains, mut all) = (facts.fleet, facts.domains(), [part, whole].concat());
+    let fleet = facts.fleet;
+    let domains = facts.domains();
+    let mut all = [part, whole].concat();
     sort(&mut all);
     let scope = domains.narrowest(&all, &facts.step.settings.topology);
     let extent = domains.extent(&scope);

@@ -37,12 +37,13 @@ pub fn decide(facts: &Facts<'_>, short: &[&Shortage]) -> Vec<Decision> {
         listed.entry(facts.census.group_of(host)).and_modify(|hosts| hosts.push(host));
     }
     let failures = LazyCell::new(|| facts.inventory.records.last_failures(facts.now));
-    let (mut pages, mut notified) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
+    let mut pages = BTreeMap::<_, Vec<_>>::new();
+    let mut notified = BTreeSet::new();
     for shortage in short {
         let hosts = &listed[&Some(shortage.domain)];
         let has_left_healthy = has_left_healthy(facts, shortage, hosts, &failures);
-        let (lack, recipients) =
-            (shortages::lack(&[shortage], has_left_healthy), recipients(facts, shortage, hosts));
+        let lack = shortages::lack(&[shortage], has_left_healthy);
+        let recipients = recipients(facts, shortage, hosts);
         let audience = |to: &Recipient| (lack, to.severity, to.owner.clone());
         if shortage.is_due(facts.now)
             || recipients.iter().all(|to| notified.contains(&audience(to)))
@@ -101,7 +102,8 @@ fn has_left_healthy(
 }
 
 fn recipients(facts: &Facts<'_>, shortage: &Shortage, listed: &[TargetIndex]) -> Vec<Recipient> {
-    let (group, settings) = (&shortage.group, facts.step.settings);
+    let group = &shortage.group;
+    let settings = facts.step.settings;
     let memory = facts.groups.memories.get(&*group.name);
     let mut all = memory.map(|memory| memory.recipients.clone()).unwrap_or_default();
     for &host in listed {
@@ -161,13 +163,15 @@ pub fn place(facts: &Facts<'_>, mut decision: Decision, has_room: bool) -> (Plac
 }
 
 fn headline(facts: &Facts<'_>, groups: &[ShortGroup], has_room: bool) -> Headline {
-    let (first, time) = (&groups[0], facts.step.time);
+    let first = &groups[0];
+    let time = facts.step.time;
     let mut short: Vec<_> = groups.iter().map(|group| &facts.groups.short[&group.key]).collect();
     short.sort_by_key(|shortage| shortage.domain);
     short.dedup_by_key(|shortage| shortage.domain);
     let is_lone = has_room && short.len() == 1;
     let scope = IncidentScope::label("group", if is_lone { &first.name } else { SEVERAL_GROUPS });
-    let (mut labels, severity) = (first.recipient.labels.clone(), first.recipient.severity);
+    let mut labels = first.recipient.labels.clone();
+    let severity = first.recipient.severity;
     for ShortGroup { recipient, .. } in groups {
         labels.retain(|name, value| recipient.labels.get(name) == Some(value));
     }

@@ -66,7 +66,8 @@ fn date_start(step: &Step<'_>, open: &mut OpenIncident, locale: &Locale) {
 }
 
 fn date_end(step: &Step<'_>, open: &mut OpenIncident) {
-    let (incident, fleet) = (&open.incident, step.view.fleet());
+    let incident = &open.incident;
+    let fleet = step.view.fleet();
     if 2 * open.count() > incident.peak {
         open.edit().ending = None;
         return;

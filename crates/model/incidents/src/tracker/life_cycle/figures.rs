@@ -22,7 +22,8 @@ use crate::{
 /// Updates the measurement of an incident, if it differs by more than noise.
 pub fn measure(step: &Step<'_>, open: &mut OpenIncident) {
     let members = measured_members(step, open);
-    let (shown, headline) = (open.incident.measurement, open.headline());
+    let shown = open.incident.measurement;
+    let headline = open.headline();
     if members.is_empty() {
         // Sites that wait for their next incident still suffer.
         let is_waiting =
@@ -240,7 +241,8 @@ pub fn lossier_parts(
     if headline.kind != IncidentKind::Loss || headline.is_single() {
         return Vec::new();
     }
-    let (scopes, mut leaving) = (step.view.lossy_scopes(), Vec::new());
+    let scopes = step.view.lossy_scopes();
+    let mut leaving = Vec::new();
     for scope in scopes.iter().filter(|scope| scope.len() < members.len()) {
         let mut part = scope.clone();
         part.retain(|&host| has(members, host));
@@ -285,7 +287,8 @@ fn critical_sites(
 ) -> Option<Vec<TargetIndex>> {
     let headline = open.headline();
     let can_escalate = |&host: &TargetIndex| {
-        let (settings, fleet) = (step.settings, step.view.fleet());
+        let settings = step.settings;
+        let fleet = step.view.fleet();
         settings.severity(fleet, host, headline.kind, Severity::Critical) > headline.severity
     };
     if headline.kind != IncidentKind::Loss

@@ -108,7 +108,8 @@ pub fn open_unwatched(step: &Step<'_>, ledger: &mut Ledger) -> Changes {
 fn review(step: &Step<'_>, ledger: &mut Ledger, failing: &Failing<'_>) -> HashMap<u64, Severity> {
     // Reports that this monitor missed while it was stopped have not arrived from the others yet.
     let absent = ledger.delay.map_or(Status::Unclear, |_| Status::Well);
-    let (now, mut members) = ((ledger.clock, step.time), HashMap::new());
+    let now = (ledger.clock, step.time);
+    let mut members = HashMap::new();
     for open in &mut ledger.open {
         if open.headline().scope.finding().is_some() {
             let severity = open.headline().severity;
@@ -181,7 +182,8 @@ fn note_targets(open: &mut OpenIncident, finding: &Finding, fleet: &Fleet) {
 
 /// Returns `dump failed on 20 of 20 hosts`, with at least `peak` hosts.
 fn sentence(findings: &[&Finding], peak: u32) -> String {
-    let (first, count) = (findings[0], peak.max(findings.len() as u32));
+    let first = findings[0];
+    let count = peak.max(findings.len() as u32);
     let is_alike = findings.iter().all(|finding| finding.fault == first.fault);
     format!(
         "{} {} on {} of {} hosts",
@@ -204,7 +206,8 @@ impl<'b> Intake<'_, 'b> {
     /// Assigns the waiting findings of one name and severity.
     fn assign(&mut self, mut findings: Vec<&'b Finding>) {
         findings.sort_by_key(|finding| &finding.id);
-        let (first, clock) = (findings[0], self.ledger.clock);
+        let first = findings[0];
+        let clock = self.ledger.clock;
         findings.retain(|finding| !self.adopt_single(finding));
         if findings.is_empty() {
             return;
@@ -226,7 +229,8 @@ impl<'b> Intake<'_, 'b> {
         }
         let arrivals =
             || findings.iter().map(|finding| self.waiting[&key(finding.kind, &finding.id)]);
-        let (oldest, newest) = (arrivals().min(), arrivals().max());
+        let oldest = arrivals().min();
+        let newest = arrivals().max();
         let due = if first.hosts as usize >= MIN_HOSTS && findings.len() < first.hosts as usize {
             (newest.unwrap_or(clock) + QUIET).min(oldest.unwrap_or(clock) + MAX_WAIT)
         } else {
@@ -258,7 +262,9 @@ impl<'b> Intake<'_, 'b> {
     }
 
     fn open_new(&mut self, mut findings: Vec<&'b Finding>) {
-        let (kind, name, clock) = (findings[0].kind, &findings[0].name, self.ledger.clock);
+        let kind = findings[0].kind;
+        let name = &findings[0].name;
+        let clock = self.ledger.clock;
         let recent = self.ledger.open.iter().filter(|open| {
             let headline = open.headline();
             headline.kind == kind && !headline.scope.has_waves() && open.is_live(clock, WAVE)
@@ -298,7 +304,8 @@ impl<'b> Intake<'_, 'b> {
             }
             let id = open.headline().id.clone();
             let due = (open.began + PAGE_INTERVAL).max(open.wave.last_arrival.unwrap_or_default());
-            let (findings, was) = (findings_of(open, self.failing), number(open.paged));
+            let findings = findings_of(open, self.failing);
+            let was = number(open.paged);
             let is_due = open.has_outgrown_its_page() && self.ledger.is_due(due);
             if findings.is_empty() {
                 continue;
@@ -324,7 +331,8 @@ impl<'b> Intake<'_, 'b> {
     }
 
     fn draft(&self, scope: IncidentScope, findings: &[&Finding]) -> Headline {
-        let (first, time) = (findings[0], self.step.time);
+        let first = findings[0];
+        let time = self.step.time;
         let since = findings.iter().map(|finding| finding.since).min().unwrap_or(time);
         let severity = findings.iter().map(|finding| finding.severity).max();
         let mut labels = first.labels.clone();
@@ -339,7 +347,8 @@ impl<'b> Intake<'_, 'b> {
     }
 
     fn join(&mut self, at: usize, findings: &[&Finding]) {
-        let (clock, open) = (self.ledger.clock, &mut self.ledger.open[at]);
+        let clock = self.ledger.clock;
+        let open = &mut self.ledger.open[at];
         for finding in findings {
             let key = key(finding.kind, &finding.id);
             self.waiting.remove(&key);

@@ -90,7 +90,8 @@ pub fn review(groups: &Groups, census: &Census, step: &Step<'_>, ledger: &mut Le
             .map(|group| Group::key(&group.name))
             .collect::<HashSet<_>>()
     });
-    let (now, mut has_left) = ((ledger.clock, step.time), false);
+    let now = (ledger.clock, step.time);
+    let mut has_left = false;
     for open in ledger.open.iter_mut().filter(|open| open.headline().short_group().is_some()) {
         let before = open.members.len();
         // An end here would end the page for a group that only other monitors find short.
@@ -113,7 +114,8 @@ pub fn review(groups: &Groups, census: &Census, step: &Step<'_>, ledger: &mut Le
             _ => Status::Withdrawn,
         });
         has_left |= open.members.len() < before;
-        let (short, is_lone) = (groups.failing_in(open), !open.has_several_groups());
+        let short = groups.failing_in(open);
+        let is_lone = !open.has_several_groups();
         if let Some(first) = short.first() {
             let has_left_healthy = open.headline().is_scaled_to_zero()
                 && short.iter().all(|shortage| census[shortage.domain].listed() == 0);

@@ -93,7 +93,8 @@ impl Ledger {
     pub fn take_role(&mut self, step: &Step<'_>) {
         self.yields = step.role == Role::Follower && compat::may_yield(step.view);
         if step.role == Role::Unable {
-            (self.interrupted, self.watching) = (self.clock, self.clock);
+            self.interrupted = self.clock;
+            self.watching = self.clock;
             return;
         }
         self.delay = match step.role {
@@ -216,10 +217,13 @@ impl Ledger {
 
     /// Continues the `clock` of the last run at the first step, and dates the restored incidents.
     pub fn resume(&mut self, clock: Clock, step: &Step<'_>) {
-        (self.clock, self.interrupted, self.watching) = (clock, clock, clock);
+        self.clock = clock;
+        self.interrupted = clock;
+        self.watching = clock;
         for open in &mut self.open {
             let date = |time| clock.saturating_sub(step.age_of(time));
-            (open.began, open.opened) = (clock, date(open.headline().opened));
+            open.began = clock;
+            open.opened = date(open.headline().opened);
             if open.headline().is_of_hosts() {
                 open.wave.last_arrival = Some(date(open.incident.last_growth()));
             }
@@ -244,7 +248,8 @@ impl Ledger {
     /// Updates what readers see, and ends the incidents that have no members left.
     pub fn publish(&mut self, step: &Step<'_>) -> Changes {
         let time = step.time;
-        let (mut opened, mut is_any_over) = (Vec::new(), false);
+        let mut opened = Vec::new();
+        let mut is_any_over = false;
         for open in &mut self.open {
             if !open.is_changed && !text::lacks_date(&open.incident, time) {
                 continue;
@@ -283,7 +288,8 @@ fn supersedes(peer: &Headline, own: &Headline) -> bool {
 fn show_changes(open: &mut OpenIncident, clock: Clock, time: u64, locale: &Locale) {
     recovery::note_recovery(open, clock);
     // If the wall clock was set back, it must not recover before it began.
-    let (affected, time) = (open.count(), time.max(open.headline().opened));
+    let affected = open.count();
+    let time = time.max(open.headline().opened);
     if open.paged == 0 {
         open.paged = affected;
     }
@@ -312,7 +318,8 @@ fn show_changes(open: &mut OpenIncident, clock: Clock, time: u64, locale: &Local
     let keys = keys.filter(|_| incident.headline.pattern != Pattern::Restarts);
     incident.keys = keys.map(|member| member.key).collect();
     locale.describe(incident, &open.detail, time);
-    (open.is_changed, open.shared) = (false, None);
+    open.is_changed = false;
+    open.shared = None;
 }
 
 /// Names the last few hosts of an outage that has shrunk.

@@ -26,7 +26,9 @@ pub fn join(
     waiting: &Waiting,
     hosts: &[TargetIndex],
 ) {
-    let (fleet, clock, open) = (known.fleet, ledger.clock, &mut ledger.open[at]);
+    let fleet = known.fleet;
+    let clock = ledger.clock;
+    let open = &mut ledger.open[at];
     let kind = open.headline().kind;
     open.wave.last_arrival = Some(clock);
     for &host in hosts {
@@ -67,13 +69,15 @@ pub fn complete(
     clock: Clock,
 ) {
     let incident = open.edit();
-    (incident.follows, incident.measurement) = (background.follows, background.measurement);
+    incident.follows = background.follows;
+    incident.measurement = background.measurement;
     incident.evidence.elsewhere = decision.elsewhere;
     if let Some((parent, behind)) = background.parent {
         incident.evidence.parent = fleet.target(parent).map(|parent| fleet.id_of(parent));
         incident.evidence.behind = behind;
     }
-    (open.opened, open.paged) = (opened, open.paged.max(decision.hosts.len() as u32));
+    open.opened = opened;
+    open.paged = open.paged.max(decision.hosts.len() as u32);
     // A removed host and its silent replacement count once.
     let total = Some(open.headline().total as usize).filter(|&total| total > 0);
     for (key, host) in &decision.removed {
@@ -106,10 +110,12 @@ pub fn add_groups<'a>(
     at: usize,
     groups: impl Iterator<Item = (&'a str, &'a BTreeMap<String, String>)>,
 ) {
-    let (open, mut added) = (&mut ledger.open[at], Vec::new());
+    let open = &mut ledger.open[at];
+    let mut added = Vec::new();
     let successor = open.headline().clone();
     for (name, labels) in groups {
-        let (key, labels) = (Group::key(name), labels.iter().chain(&successor.labels));
+        let key = Group::key(name);
+        let labels = labels.iter().chain(&successor.labels);
         open.add(MemberId::Key(key), key, ledger.clock);
         open.edit().note_labels(Some(name), labels.map(|(name, value)| (&**name, &**value)));
         added.push(MemberId::Key(key));
@@ -148,7 +154,8 @@ pub fn claims(
     clocks: &Clocks,
     hosts: &[TargetIndex],
 ) -> HashMap<TargetIndex, (Claim, Pattern)> {
-    let (mut explained, mut leaving) = (HashMap::default(), Vec::new());
+    let mut explained = HashMap::default();
+    let mut leaving = Vec::new();
     let mut claims = HashMap::default();
     for (at, open) in ledger.open.iter().enumerate() {
         if !open.has_any(hosts) {

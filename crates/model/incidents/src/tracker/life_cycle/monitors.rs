@@ -29,7 +29,8 @@ struct MissedZone {
 
 /// Returns the paths that are cut according to the votes of the monitors.
 pub fn cuts(step: &Step<'_>, ledger: &Ledger, clocks: &Clocks) -> Vec<BrokenPath> {
-    let (fleet, mut cuts) = (step.view.fleet(), Vec::new());
+    let fleet = step.view.fleet();
+    let mut cuts = Vec::new();
     let mut disputed: Vec<_> = clocks.disputed.iter().copied().collect();
     if disputed.is_empty() {
         return cuts;
@@ -51,7 +52,8 @@ pub fn cuts(step: &Step<'_>, ledger: &Ledger, clocks: &Clocks) -> Vec<BrokenPath
         && one.zone != other.zone
     {
         let describe = |missed: &MissedZone| {
-            let (zone, hosts) = (MeshScope::zone_text(&missed.zone), text::hosts(missed.hosts));
+            let zone = MeshScope::zone_text(&missed.zone);
+            let hosts = text::hosts(missed.hosts);
             format!("{} cannot reach {zone} ({hosts})", missed.monitors)
         };
         let mut zones = [one.zone.clone(), other.zone.clone()];

@@ -57,7 +57,8 @@ impl Paths {
         ledger: &Ledger,
         waiting: &Waiting,
     ) -> Vec<TargetIndex> {
-        let (fleet, mut covered) = (step.view.fleet(), Vec::new());
+        let fleet = step.view.fleet();
+        let mut covered = Vec::new();
         self.with_symptoms.clear();
         if self.is_idle {
             return covered;
@@ -99,7 +100,8 @@ impl Paths {
             pattern = Pattern::Outage;
             &mesh.broken
         } else {
-            (cuts, pattern) = (monitors::cuts(step, ledger, clocks), Pattern::Monitors);
+            cuts = monitors::cuts(step, ledger, clocks);
+            pattern = Pattern::Monitors;
             &cuts
         };
         if self.is_idle && broken.is_empty() {
@@ -163,7 +165,8 @@ fn show(open: &mut OpenIncident, path: &BrokenPath) {
     if (weight, &path.cause, path.measurement)
         != (open.weight, &open.detail, open.incident.measurement)
     {
-        (open.weight, open.detail) = (weight, path.cause.clone());
+        open.weight = weight;
+        open.detail = path.cause.clone();
         open.edit().measurement = path.measurement;
     }
 }
@@ -214,7 +217,8 @@ fn open_new(
         None if ledger.is_due(due) => ledger.create(incident.headline.clone()),
         None => return false,
     };
-    let (clock, headline) = (ledger.clock, ledger.open[at].headline().clone());
+    let clock = ledger.clock;
+    let headline = ledger.open[at].headline().clone();
     for earlier in &mut ledger.open[..at] {
         if is_about(earlier.headline(), path.kind, &path.scope) {
             members::hand_over(earlier, PATH, &headline);
@@ -271,7 +275,8 @@ fn is_explained(path: &BrokenPath, step: &Step<'_>, ledger: &Ledger, clocks: &Cl
 /// Returns the incident of a path without id, link and summary; `None` if the fleet has no host at
 /// its ends.
 fn describe(path: &BrokenPath, step: &Step<'_>) -> Option<Incident> {
-    let (fleet, usual) = (step.view.fleet(), usual_severity(path));
+    let fleet = step.view.fleet();
+    let usual = usual_severity(path);
     let scope = IncidentScope::Mesh(path.scope.clone());
     let mut incident =
         Incident::new(Headline::draft(path.kind, scope, Severity::Info, path.since, step.time));

@@ -14,10 +14,14 @@ pub fn refresh(
     linger: Duration,
     mut status: impl FnMut(MemberId, &Member) -> Status,
 ) -> Vec<TargetIndex> {
-    let (mut touched, mut withdrawn, mut has_recovery) = (Vec::new(), 0, false);
-    let (mut next_expiry, mut is_changed) = (None::<Clock>, false);
+    let mut touched = Vec::new();
+    let mut withdrawn = 0;
+    let mut has_recovery = false;
+    let mut next_expiry = None::<Clock>;
+    let mut is_changed = false;
     open.members.retain(|&subject, member| {
-        let (status, before) = (status(subject, member), *member);
+        let status = status(subject, member);
+        let before = *member;
         // A host that fails after `linger` has not relapsed, even if no step came in between.
         if let (MemberId::Host(host), Status::Failing) = (subject, status)
             && !member.is_affected

@@ -39,7 +39,8 @@ pub fn incidents(
     groups: &Groups,
     readings: &Readings,
 ) -> Reviewed {
-    let (clock, Readings { changed, up }) = (ledger.clock, readings);
+    let clock = ledger.clock;
+    let Readings { changed, up } = readings;
     let mut reviewed = Reviewed::default();
     for open in &mut ledger.open {
         let is_due = open.next_review.is_some_and(|due| due <= clock);
@@ -67,8 +68,10 @@ fn update_members(
     changed: &[TargetIndex],
     clock: Clock,
 ) -> Vec<TargetIndex> {
-    let (incident, now) = (open.incident.clone(), (clock, step.time));
-    let (headline, has_flapped) = (&incident.headline, has_flapped(open));
+    let incident = open.incident.clone();
+    let now = (clock, step.time);
+    let headline = &incident.headline;
+    let has_flapped = has_flapped(open);
     if headline.pattern == Pattern::Restarts {
         let end = open.wave.last_arrival.unwrap_or(clock) + BACKOFF_QUIET;
         let status = if clock < end { Status::Unclear } else { Status::Well };
@@ -80,7 +83,8 @@ fn update_members(
         review_services(known.clocks, step, open, clock);
     }
     let services = std::mem::take(&mut open.services);
-    let (mut elsewhere, mut has_doubts) = (None, false);
+    let mut elsewhere = None;
+    let mut has_doubts = false;
     let touched = recovery::refresh(open, now, step.settings.resolve_after, |subject, member| {
         let MemberId::Host(host) = subject else {
             let peers = elsewhere.get_or_insert_with(|| PeerStatus::new(step, &headline.id));
@@ -233,7 +237,8 @@ fn review_services(clocks: &Clocks, step: &Step<'_>, open: &mut OpenIncident, cl
 
 /// Counts how often most members relapsed. Returns them if they have just flapped.
 fn count_repeats(clocks: &Clocks, open: &mut OpenIncident, time: u64) -> Option<Vec<TargetIndex>> {
-    let (failing, peak) = (open.count() + open.incident.withdrawn, open.incident.peak);
+    let failing = open.count() + open.incident.withdrawn;
+    let peak = open.incident.peak;
     if 4 * failing < peak && !open.has_ebbed {
         open.has_ebbed = true;
         // The first hosts that relapse replace the reason before most have.
@@ -258,7 +263,8 @@ fn count_repeats(clocks: &Clocks, open: &mut OpenIncident, time: u64) -> Option<
     }
     open.has_ebbed = false;
     let incident = open.edit();
-    (incident.repeats, incident.repeated) = (incident.repeats + 1, time);
+    incident.repeats = incident.repeats + 1;
+    incident.repeated = time;
     incident.became_unknown = false;
     has_flapped(open).then(|| open.hosts().map(|(host, _)| host).collect())
 }
@@ -307,7 +313,8 @@ fn has_escalated(step: &Step<'_>, open: &OpenIncident, members: &[TargetIndex]) 
 
 /// Returns whether a few narrower scopes explain the members that have not recovered.
 fn has_other_causes(step: &Step<'_>, open: &OpenIncident, stragglers: &[TargetIndex]) -> bool {
-    let (headline, peak) = (open.headline(), open.incident.peak as usize);
+    let headline = open.headline();
+    let peak = open.incident.peak as usize;
     // Its page has named the hosts or has blamed no scope, so another one would add nothing.
     let is_final = match headline.rule {
         Rule::StillDown => headline.count as usize <= MAX_NAMES,

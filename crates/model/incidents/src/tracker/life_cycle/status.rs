@@ -20,7 +20,8 @@ pub fn of_host(
     host: TargetIndex,
     member: &Member,
 ) -> Status {
-    let (kind, is_ticket) = (headline.kind, headline.pattern == Pattern::NeverAnswered);
+    let kind = headline.kind;
+    let is_ticket = headline.pattern == Pattern::NeverAnswered;
     let condition = match known.inventory.unjudged(host) {
         Some(_) => &HostCondition::Unknown,
         None => known.clocks.condition(host),
@@ -90,7 +91,8 @@ pub fn of_spare(
     if !known.is_elastic(host) {
         return None;
     }
-    let (fleet, kind) = (known.fleet, Topic::of_condition(known.clocks.condition(host))?.kind);
+    let fleet = known.fleet;
+    let kind = Topic::of_condition(known.clocks.condition(host))?.kind;
     if headline.pattern != Pattern::Outage || !elastic::heeds(fleet, host, headline.kind) {
         return Some(Status::Withdrawn);
     }
@@ -146,7 +148,8 @@ pub fn of_removed(
     member: &Member,
     clock: Clock,
 ) -> Status {
-    let (headline, record) = (&incident.headline, known.inventory.records.0.get(&member.key));
+    let headline = &incident.headline;
+    let record = known.inventory.records.0.get(&member.key);
     let Some(record) = record.filter(|_| member.is_affected) else {
         return if member.is_affected && !known.fleet.unread.is_empty() {
             Status::Unclear

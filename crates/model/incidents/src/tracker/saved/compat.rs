@@ -16,7 +16,8 @@ use crate::{
 /// Takes the groups out of a page for several. Release 0.5.0 ends that page, and must page for each
 /// group instead, which it does only if the incident does not name them.
 pub(super) fn without_groups(open: &OpenIncident) -> (Incident, BTreeSet<String>) {
-    let (mut incident, mut groups) = (Incident::clone(&open.incident), BTreeSet::new());
+    let mut incident = Incident::clone(&open.incident);
+    let mut groups = BTreeSet::new();
     if open.has_several_groups() {
         groups.append(&mut incident.groups);
     }
@@ -36,7 +37,8 @@ pub(super) fn finding_key(incident: &Incident) -> Option<u64> {
 impl SavedIncident {
     /// Replaces that member by the hosts that the incident names. Returns whether others may lack.
     pub(super) fn replace_finding(&mut self, hosts: Option<&SavedHosts>) -> bool {
-        let (key, incident) = (finding_key(&self.incident), &mut self.incident);
+        let key = finding_key(&self.incident);
+        let incident = &mut self.incident;
         self.affected.retain(|&affected| Some(affected) != key);
         if key.is_none() || !self.affected.is_empty() || !self.recovering.is_empty() {
             return false;

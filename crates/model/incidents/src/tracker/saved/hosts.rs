@@ -160,7 +160,8 @@ impl SavedHosts {
         self.forget_emptied_groups();
         let records = Records(self.departed.iter().collect());
         let mut groups = Groups::default();
-        (groups.times, groups.memories) = (self.groups.none_up, self.group_memories);
+        groups.times = self.groups.none_up;
+        groups.memories = self.group_memories;
         groups.elastic = self.elastic_groups;
         (
             Inventory::restore(self.register, records, self.moves),

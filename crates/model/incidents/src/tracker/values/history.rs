@@ -56,6 +56,7 @@ impl History {
     }
 
     pub const fn note_answer(&mut self) {
-        (self.past, self.boot) = (Past::Answered, Clock::ZERO);
+        self.past = Past::Answered;
+        self.boot = Clock::ZERO;
     }
 }

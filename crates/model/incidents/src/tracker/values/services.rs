@@ -93,7 +93,8 @@ impl ServiceClock {
         let resolve_after = step.settings.resolve_after;
         let Some(fault) = fault else {
             self.downtime.end(clock);
-            (self.state, self.has_failed_check) = (None, false);
+            self.state = None;
+            self.has_failed_check = false;
             return;
         };
         if self.downtime.since().is_none() {
@@ -329,7 +330,8 @@ impl ServiceClocks {
 
     pub fn forget_pages(&mut self) {
         for service in &mut self.0 {
-            (service.is_announced, service.has_page) = (false, false);
+            service.is_announced = false;
+            service.has_page = false;
         }
     }
 

@@ -154,7 +154,8 @@ impl Reader {
         let files = match wanted.files() {
             Ok(files) => files,
             Err(error) => {
-                let (metrics, text) = (&self.metrics.files, error.to_string());
+                let metrics = &self.metrics.files;
+                let text = error.to_string();
                 if self.known.is_empty() {
                     metrics.errors.inc();
                 }

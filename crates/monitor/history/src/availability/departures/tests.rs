@@ -36,7 +36,8 @@ fn downtime(hosts: &[&str], minutes: Range<u64>) -> [u64; 2] {
     };
     let mut bytes = Record::Start { at: START, known_until: 0 }.encode().unwrap();
     for minute in 0..12_usize {
-        let (time, mut targets) = (START + minute as u64 * MINUTE, Vec::new());
+        let time = START + minute as u64 * MINUTE;
+        let mut targets = Vec::new();
         for host in 0..hosts.len() {
             let subject =
                 Subject::Target(TargetId { group: "web".into(), target: host.to_string().into() });
@@ -69,12 +70,14 @@ fn downtime(hosts: &[&str], minutes: Range<u64>) -> [u64; 2] {
         members.record(&roster::folder(&folder), 1 << 20, time + 250).unwrap();
     }
     live.extensions.board::<HistoryBoard>().has_begun.store(true, Relaxed);
-    let (file, now) = (folder.join(format!("{START}.events")), START + 60 * MINUTE);
+    let file = folder.join(format!("{START}.events"));
+    let now = START + 60 * MINUTE;
     fs::create_dir_all(&folder).unwrap();
     fs::write(&file, bytes).unwrap();
     fs::File::open(file).unwrap().set_modified(UNIX_EPOCH + Duration::from_millis(now)).unwrap();
 
-    let (snapshot, mut sum) = (live.snapshot(), Availability::default());
+    let snapshot = live.snapshot();
+    let mut sum = Availability::default();
     let window = START + minutes.start * MINUTE..START + minutes.end * MINUTE;
     let history = FleetHistory::read(&folder, &snapshot, &window, now).unwrap();
     for period in history.cohorts(&snapshot).flat_map(|cohort| cohort.periods) {

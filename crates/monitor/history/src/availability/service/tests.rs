@@ -77,7 +77,8 @@ fn report(records: Vec<Record>) -> Vec<(String, [u64; 3])> {
         FleetHistory::read_with_labels(&folder, &snapshot, &(START..END), END, Some("api"), |_| {
             true
         });
-    let (history, mut rows) = (history.unwrap(), Vec::new());
+    let history = history.unwrap();
+    let mut rows = Vec::new();
     for cohort in history.cohorts(&snapshot) {
         let sum = cohort.periods[0].availability;
         let seconds = [sum.up, sum.down, sum.unknown].map(|time| time / 1_000);
@@ -90,7 +91,8 @@ fn report(records: Vec<Record>) -> Vec<(String, [u64; 3])> {
 
 #[test]
 fn only_the_service_counts_and_only_on_its_hosts() {
-    let (up, dead) = (Some(State::Up), Some(State::Dead));
+    let up = Some(State::Up);
+    let dead = Some(State::Dead);
     let rows = report(vec![
         event(50, "b", Some("logship"), [up, dead], &Cause::SessionEnded),
         event(50, "b", None, [up, Some(State::Zombie)], &Cause::PortClosed),

@@ -113,7 +113,8 @@ impl Monitor {
     }
 
     fn ping(&self, host: u32, fault: Fault) {
-        let (observed, index) = (&self.live.observed, TargetIndex(host));
+        let observed = &self.live.observed;
+        let index = TargetIndex(host);
         let row = &observed.table.rows()[index];
         let seq = row.open();
         let path = seq % u32::from(self.paths);
@@ -149,8 +150,10 @@ impl Monitor {
     }
 
     fn step(&mut self) {
-        let (uptime, time) = (Duration::from_secs(self.seconds), self.seconds * 1_000);
-        let (live, settings) = (&self.live, &self.settings);
+        let uptime = Duration::from_secs(self.seconds);
+        let time = self.seconds * 1_000;
+        let live = &self.live;
+        let settings = &self.settings;
         let overview = live.overview();
         self.gray.refresh(live, &overview, settings, self.started + uptime, time);
         let changes = self.tracker.step(&Step {
@@ -283,8 +286,8 @@ fn delay_that_ends_just_before_it_would_be_usual_recovers() {
 fn bad_member_of_a_bundle_is_one_incident_with_its_true_start_and_end() {
     for seed in 0..2 {
         for (paths, percent) in [(1, 20), (4, 20), (4, 100)] {
-            let (mut monitor, fault) =
-                (Monitor::new(Probe::Heartprobe, paths, seed), Fault::Member(percent));
+            let mut monitor = Monitor::new(Probe::Heartprobe, paths, seed);
+            let fault = Fault::Member(percent);
             let start = monitor.seconds;
             let incident = monitor.pass(2 * MINUTE, fault).hold(20, fault);
             let summary = &incident.summary;
@@ -329,7 +332,8 @@ fn web_servers_fail_requests_under_the_usual_labels() {
 #[test]
 fn steady_loss_of_a_rack_is_one_warning_that_outlasts_a_restart() {
     for seed in 0..3 {
-        let (mut monitor, fault) = (Monitor::new(Probe::Heartprobe, 1, seed), Fault::Rack(3));
+        let mut monitor = Monitor::new(Probe::Heartprobe, 1, seed);
+        let fault = Fault::Rack(3);
         let start = monitor.seconds;
         let incident = monitor.pass(15 * MINUTE, fault).restart(false).hold(30, fault);
         assert_eq!(incident.headline.severity, Severity::Warning);

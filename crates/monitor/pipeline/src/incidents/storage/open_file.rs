@@ -77,7 +77,8 @@ impl OpenFile {
 #[test]
 fn file_is_replaced_only_for_a_new_outline_and_the_newest_version_is_read() {
     let storage = tempfile::tempdir().unwrap();
-    let (folder, mut file) = (storage.path(), OpenFile::default());
+    let folder = storage.path();
+    let mut file = OpenFile::default();
     let mut base = 0;
     for (time, revision, is_replaced) in [
         (1, Some(1), true),

@@ -48,8 +48,10 @@ impl LiveView<'_> {
     /// Containers share a boot too, so a service that has had its own sender must return itself.
     fn is_up_at_another_address(&self, service: &Service) -> bool {
         // Rows are numbered by this monitor's own part of the fleet.
-        let (fleet, observed) = (&self.overview.own.fleet, &self.live.observed);
-        let (rows, sessions) = (observed.table.rows(), &observed.sessions);
+        let fleet = &self.overview.own.fleet;
+        let observed = &self.live.observed;
+        let rows = observed.table.rows();
+        let sessions = &observed.sessions;
         let Some(host) = self.overview.reading(service.target) else {
             return false;
         };
@@ -192,7 +194,8 @@ impl LiveView<'_> {
     /// Returns the allowance of a silent host in an announced restart. It is at least the time that
     /// an unannounced one would take to be found dead.
     pub(super) fn host_restart_time(&self, host: TargetIndex) -> Option<Duration> {
-        let (fleet, state) = (&self.overview.fleet, self.overview.verdict(host).state());
+        let fleet = &self.overview.fleet;
+        let state = self.overview.verdict(host).state();
         let class = fleet.class_of(fleet.target(host).filter(|_| state == State::Critical)?);
         let covering =
             self.services(host).filter(|(_, service)| !class.pinged || *service.name == *AGENT);

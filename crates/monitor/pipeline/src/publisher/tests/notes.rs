@@ -39,7 +39,8 @@ impl Noted {
 
     /// Records a heartbeat as eBPF does, without a report.
     fn beat(&mut self) {
-        let (beat, observed) = (self.tick(), &self.publisher.live.observed);
+        let beat = self.tick();
+        let observed = &self.publisher.live.observed;
         let row = observed.sessions.row(observed.table.rows(), APP);
         row.open_session(&beat, self.now.0);
     }
@@ -142,7 +143,8 @@ fn only_a_restart_that_the_failing_agent_announced_is_a_failure() {
     let is_failure = |is_same_agent: bool, is_planned: bool, seconds: u64| {
         let mut noted = Noted::new();
         noted.now = heartprobe_os::clock::monotonic().saturating_sub((seconds + 1) * SECOND);
-        let (beat, live) = (noted.tick(), noted.publisher.live.clone());
+        let beat = noted.tick();
+        let live = noted.publisher.live.clone();
         let sessions = &live.observed.sessions;
         (sessions.row(live.observed.table.rows(), APP)).open_session(&beat, noted.now.0);
         let mut details = sessions.details(APP);

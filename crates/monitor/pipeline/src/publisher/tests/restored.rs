@@ -2,7 +2,8 @@ use super::*;
 
 #[test]
 fn restored_zombie_yields_while_it_is_cut_off_and_up_only_with_its_service() {
-    let (target, service) = (TargetIndex(0), ServiceIndex(0));
+    let target = TargetIndex(0);
+    let service = ServiceIndex(0);
     let host = TargetOrService::Target(target);
     let hear = |publisher: &mut Publisher, service: Option<ServiceIndex>, state, cause| {
         if service.is_none() {

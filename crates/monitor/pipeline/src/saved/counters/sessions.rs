@@ -72,7 +72,8 @@ impl SessionSaver {
 }
 
 fn write(live: &Live, fleet: &Fleet, file: &mut dyn Write) -> io::Result<()> {
-    let (mut records, now) = (RecordWriter::new(file), clock::monotonic());
+    let mut records = RecordWriter::new(file);
+    let now = clock::monotonic();
     let start = Record::start(clock::realtime(), false);
     records.write(&(start, fleet.iter().count() as u32))?;
     for ((target, _), position) in fleet.iter().zip(1_u32..) {
@@ -90,7 +91,8 @@ impl SavedCounters {
         else {
             return self;
         };
-        let (paths, folder) = (FILES.paths(folder), folder.to_owned());
+        let paths = FILES.paths(folder);
+        let folder = folder.to_owned();
         let reading = Reading::start(paths.into(), move || FILES.read(&folder, time));
         let sessions = reading.await.in_time().flatten();
         let merged = sessions.and_then(|sessions| self.merge(&sessions));

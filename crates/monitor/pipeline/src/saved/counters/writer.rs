@@ -60,9 +60,11 @@ pub(super) fn write(
 ) -> io::Result<()> {
     let mut records = RecordWriter::new(file);
     records.write(&Record::start(time, is_complete))?;
-    let (mut received, mut counters) = (Received::default(), None);
+    let mut received = Received::default();
+    let mut counters = None;
     if is_complete {
-        (received, counters) = (exporter.received(), Some(exporter.metrics.group_counters()));
+        received = exporter.received();
+        counters = Some(exporter.metrics.group_counters());
         for (series, total) in totals(&exporter.metrics.gather()) {
             records.write(&Record::Series(series, total))?;
         }
@@ -81,7 +83,8 @@ pub(super) fn write(
         records.write(&group)?;
     }
     let rows = live.observed.table.rows();
-    let (mut name, now) = (String::new(), clock::monotonic());
+    let mut name = String::new();
+    let now = clock::monotonic();
     for (index, target) in fleet.iter() {
         let class = fleet.class_of(target);
         name.clear();
@@ -119,7 +122,8 @@ pub(super) fn service_records<'a>(
     now: Moment,
     has_counts: bool,
 ) -> impl Iterator<Item = Record<'a>> {
-    let (sessions, rows) = (&live.observed.sessions, live.observed.table.rows());
+    let sessions = &live.observed.sessions;
+    let rows = live.observed.table.rows();
     fleet.services_of(target).flat_map(move |(index, service)| {
         let session = sessions.save(rows, index).map(|mut session| {
             if !has_counts {

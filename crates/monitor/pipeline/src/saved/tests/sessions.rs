@@ -23,7 +23,8 @@ async fn restored(folder: &Path, names: &[&str]) -> Vec<u32> {
 async fn routine_beats_survive_a_kill_without_a_new_file_of_counters() {
     let storage = tempfile::tempdir().unwrap();
     let folder = storage.path();
-    let (run, mut saver) = (Run::new(&fleet(&["a", "b", "c"])), SessionSaver::default());
+    let run = Run::new(&fleet(&["a", "b", "c"]));
+    let mut saver = SessionSaver::default();
     run.beat(0, 1, clock::monotonic());
     saver.save(&run.exporter, None, folder).unwrap();
     let before = counters(folder);
@@ -48,7 +49,8 @@ async fn routine_beats_survive_a_kill_without_a_new_file_of_counters() {
 async fn sessions_follow_a_new_order_of_the_targets() {
     let storage = tempfile::tempdir().unwrap();
     let folder = storage.path();
-    let (run, mut saver) = (Run::new(&fleet(&["a", "b"])), SessionSaver::default());
+    let run = Run::new(&fleet(&["a", "b"]));
+    let mut saver = SessionSaver::default();
     saver.save(&run.exporter, None, folder).unwrap();
     run.live().fleet.store(fleet(&["b", "a"]).into());
     for seq in 1..3 {
@@ -69,7 +71,8 @@ async fn sessions_of_an_unread_list_are_carried_over() {
     let mut without_z = fleet(&["a"]);
     without_z.unread =
         Arc::new([UnreadList { group: "b".into(), source: "b.json".into(), is_loading: true }]);
-    let (run, mut saver) = (Run::new(&without_z), SessionSaver::default());
+    let run = Run::new(&without_z);
+    let mut saver = SessionSaver::default();
     for seq in 1..3 {
         run.beat(0, seq, clock::monotonic());
         saver.save(&run.exporter, Some(&earlier), folder).unwrap();
@@ -92,14 +95,16 @@ fn counters_get_all_that_release_0_9_0_needs_to_judge_a_service() {
         Service::new(TargetIndex(1), "daily".into(), [1, 7], daily),
     ];
     fleet.services = services.into_iter().map(Some).collect();
-    let (run, mut saver) = (Run::new(&fleet), SessionSaver::default());
+    let run = Run::new(&fleet);
+    let mut saver = SessionSaver::default();
     saver.save(&run.exporter, None, folder).unwrap();
     let mut is_rewritten = || {
         let before = counters(folder);
         saver.save(&run.exporter, None, folder).unwrap();
         counters(folder) != before
     };
-    let (sessions, often) = (&run.live().observed.sessions, ServiceIndex(0));
+    let sessions = &run.live().observed.sessions;
+    let often = ServiceIndex(0);
     run.beat(0, 1, Moment(SECOND));
     assert!(!is_rewritten());
     run.beat(1, 1, Moment(SECOND));

@@ -68,11 +68,14 @@ pub async fn find_page(
     query: &PastQuery,
     limit: usize,
 ) -> (Vec<ListedEvent>, Result<Option<PageCursor>, Problem>) {
-    let (live, mut cursor) = (&shared.web.exporter.live, query.after.unwrap_or_default());
+    let live = &shared.web.exporter.live;
+    let mut cursor = query.after.unwrap_or_default();
     let (changes, next) = find(shared, query, cursor.events, limit).await;
     let steps = find_steps(live, query, cursor.actions, limit + 1);
-    let (mut changes, mut steps) = (changes.into_iter().peekable(), steps.into_iter().peekable());
-    let (mut page, mut last_change) = (Vec::new(), None);
+    let mut changes = changes.into_iter().peekable();
+    let mut steps = steps.into_iter().peekable();
+    let mut page = Vec::new();
+    let mut last_change = None;
     while page.len() < limit {
         let change_time = changes.peek().map(|change| change.time);
         // An action follows the verdict that causes it.
@@ -113,7 +116,8 @@ fn find_steps(
     if !query.actions {
         return Vec::new();
     }
-    let (period, filter) = (query.period(), query.filter());
+    let period = query.period();
+    let filter = query.filter();
     let end = before.map_or((period.end, 0), |before| before.min((period.end, 0)));
     let meant = filter.meant_targets(&live.whole_fleet());
     let is_wanted = |host: &TargetId| filter.has_host(&meant, &host.group, &host.target);

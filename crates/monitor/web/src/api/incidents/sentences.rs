@@ -47,7 +47,8 @@ fn target(group: &str, name: &str) -> TargetId {
 
 fn cause_lines() -> Vec<String> {
     let lines = causes::all().into_iter().map(|cause| {
-        let (plain, stored) = (cause.to_string(), cause.words());
+        let plain = cause.to_string();
+        let stored = cause.words();
         if plain == stored {
             format!("{plain}\n    stored: the same")
         } else {
@@ -80,7 +81,8 @@ fn paging_lines() -> Vec<String> {
         class.incident_after = std::time::Duration::from_mins(2);
         class.shared_incident_after = std::time::Duration::from_secs(30);
     }
-    let (fleet, host) = (std::sync::Arc::new(fleet), TargetIndex(0));
+    let fleet = std::sync::Arc::new(fleet);
+    let host = TargetIndex(0);
     let key = fleet.key_of(fleet.target(host).unwrap());
     let waits = (waits.into_iter()).map(|wait| Entry::Waiting(wait, 0, Severity::Critical));
     let lines = waits.chain(others).map(|entry| {
@@ -154,7 +156,8 @@ fn crash_loop() -> CrashLoop {
 
 fn first_step_lines() -> Vec<String> {
     let probes = [Probe::Heartprobe, Probe::Icmp, Probe::Stamp, Probe::Http];
-    let (causes, mut steps) = (causes::all(), BTreeSet::new());
+    let causes = causes::all();
+    let mut steps = BTreeSet::new();
     for incident in incidents() {
         let parent = first_step::parent(&incident)
             .map(|id| ShownTarget { id: id.clone(), ambiguous: false });

@@ -40,7 +40,8 @@ pub(super) fn windows(
     if wanted.is_empty() && absent.is_empty() {
         return Err(RequestError::NoneDown(hosts));
     }
-    let (all, left_out) = (named.len(), named.len() - wanted.len() as u64);
+    let all = named.len();
+    let left_out = named.len() - wanted.len() as u64;
     let notice = if request.until_up {
         (left_out > 0).then(|| format!("left out, because not down: {left_out} of {all} hosts"))
     } else {
@@ -62,7 +63,8 @@ pub(super) fn windows(
             lists.entry(service).or_default().extend(key);
         }
     }
-    let (id, until) = (new_id()?, until.map(|lasts| now + lasts));
+    let id = new_id()?;
+    let until = until.map(|lasts| now + lasts);
     let parts =
         lists.into_iter().flat_map(|(service, keys)| {
             HostList { hosts: hosts.clone(), keys, until_up: request.until_up, service }

@@ -107,7 +107,8 @@ impl MaintenanceRequest {
             .map(|cron| Recurrence::parse(cron, zone))
             .transpose()
             .map_err(RequestError::syntax)?;
-        let (id, reason) = (new_id()?, self.reason.clone());
+        let id = new_id()?;
+        let reason = self.reason.clone();
         Ok(match (Hosts::parse(&self.hosts, fleet)?, cron) {
             (Hosts::Labels(labels), None) if since <= now => MaintenanceWindow {
                 id,
@@ -167,8 +168,9 @@ mod tests {
             (Some("2026-01-05"), Some("0 0 * * *"), "05T00:00"),
         ] {
             let asked = ask(|request| {
-                (request.start, request.cron, request.time_zone) =
-                    (start.map(Into::into), cron.map(Into::into), Some("UTC".into()));
+                request.start = start.map(Into::into);
+                request.cron = cron.map(Into::into);
+                request.time_zone = Some("UTC".into());
             });
             assert_eq!(asked, Ok(format!("2026-01-{expected}:00Z größer")));
         }
@@ -190,7 +192,8 @@ mod tests {
         refuses(
             |request| {
                 request.r#for.clear();
-                (request.until_up, request.start) = (true, Some("2h".into()));
+                request.until_up = true;
+                request.start = Some("2h".into());
             },
             "begin at once",
         );

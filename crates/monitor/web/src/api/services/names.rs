@@ -129,7 +129,8 @@ pub(super) async fn list_names(
     }
     let mut found: Vec<_> = by_name.iter().collect();
     found.sort_by_key(|(_, counts)| Reverse(counts.hosts - counts.in_state(State::Up)));
-    let (PageSize(limit), first) = (filter.limit, filter.after.0 as usize);
+    let PageSize(limit) = filter.limit;
+    let first = filter.after.0 as usize;
     let page = found.iter().skip(first).take(limit);
     let states = State::ALL.map(|state| (state.name().to_owned(), total.in_state(state)));
     Ok(answer(&ServiceNamePage {

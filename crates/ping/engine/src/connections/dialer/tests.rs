@@ -30,7 +30,8 @@ fn begin(to: SocketAddr, is_http: bool, timeout: Duration) -> Dialer<()> {
 
 /// Returns the result when the socket is closed.
 fn finish(mut dialer: Dialer<()>) -> ConnectionResult {
-    let (waker, mut found) = (Waker::new().unwrap(), None);
+    let waker = Waker::new().unwrap();
+    let mut found = None;
     loop {
         dialer.advance(|(), finding| assert!(found.replace(finding.result).is_none())).unwrap();
         let ended = dialer.pop_ended().map(|((), finding)| finding.result);
@@ -110,7 +111,8 @@ fn server_that_hangs_is_to_blame_unless_the_monitor_stalled() {
         let mut dialer = begin(listener.local_addr().unwrap(), true, timeout);
         assert!(dialer.advance(|(), finding| panic!("{finding:?}")).unwrap());
         let entry = dialer.queues[0].entries.front()?;
-        (dialer.looked, dialer.stalled) = (entry.began + 20_000_000, entry.stalled + stalled);
+        dialer.looked = entry.began + 20_000_000;
+        dialer.stalled = entry.stalled + stalled;
         dialer.pop_ended().map(|((), finding)| finding.result)
     };
     assert_eq!(after_stall(0), Some(ConnectionResult::Failed(Failure::Timeout)));
@@ -129,7 +131,8 @@ fn handshake_that_is_read_late_counts_with_the_time_of_the_kernel() {
 #[test]
 fn socket_that_is_used_again_has_a_result_of_its_own() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (open, waker) = (listener.local_addr().unwrap(), Waker::new().unwrap());
+    let open = listener.local_addr().unwrap();
+    let waker = Waker::new().unwrap();
     let closed = SocketAddr::from(([127, 0, 0, 2], open.port()));
     let mut dialer = begin(open, false, PATIENT);
     for (expected, spares, next) in [

@@ -130,7 +130,8 @@ mod tests {
         fn chains_hold_the_same_as_a_map(
             changes in prop::collection::vec((0..40_u32, prop::option::of(0..24_u32)), 0..200),
         ) {
-            let (mut chains, mut expected) = (ServiceChains::default(), BTreeMap::new());
+            let mut chains = ServiceChains::default();
+            let mut expected = BTreeMap::new();
             for (service, hash) in changes {
                 let service = ServiceIndex(service);
                 if let Some(hash) = hash {

@@ -52,7 +52,9 @@ proptest! {
         beats in prop::collection::vec((any::<bool>(), any::<bool>(), any::<[bool; 3]>()), 1..20),
     ) {
         let mut monitors = [BeatWorld::new(), BeatWorld::new(), BeatWorld::new()];
-        let (mut epoch, mut seq, mut expected) = (1, 0, false);
+        let mut epoch = 1;
+        let mut seq = 0;
+        let mut expected = false;
         for (second, (has_failed, is_new_sender, heard)) in (1..).zip(beats) {
             (epoch, seq) = if is_new_sender { (epoch + 1, 1) } else { (epoch, seq + 1) };
             let good = beat(NAMES[0], epoch, seq, second);

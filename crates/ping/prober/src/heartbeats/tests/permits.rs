@@ -27,7 +27,8 @@ fn after_beat(host: &str, from: u8) -> ReloadWorld {
         at: NOW,
         key: None,
     };
-    let (observed, heartbeats) = (&world.prober.context.observed, &mut world.prober.heartbeats);
+    let observed = &world.prober.context.observed;
+    let heartbeats = &mut world.prober.heartbeats;
     let (fate, _) = heartbeats.receive(&beat, arrival, observed.table.rows(), &observed.sessions);
     assert_eq!(fate, BeatFate::Ok);
     world

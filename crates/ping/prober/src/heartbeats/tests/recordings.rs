@@ -228,7 +228,8 @@ fn sender_that_restarts_after_500_days_is_no_replay() {
     for day in 1..=500 {
         let sent = beat(NAMES[0], 2, day, u64::from(day) * DAY);
         assert_eq!(world.receive(sent, 0), BeatFate::Ok);
-        let (row, now) = (world.sessions.row(&world.rows, FIRST), Moment(sent.time));
+        let row = world.sessions.row(&world.rows, FIRST);
+        let now = Moment(sent.time);
         world.services.watch(FIRST, row, State::Up, limits, &world.sessions, now);
     }
     assert_eq!(world.receive(beat(NAMES[0], 3, 1, 501 * DAY), 0), BeatFate::Ok);

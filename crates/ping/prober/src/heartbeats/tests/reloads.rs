@@ -136,7 +136,8 @@ impl ReloadWorld {
         let message = Message::beat(host, service, self.seq, host as u32 | 1, now.0);
         let keys = [Key::default(); 2];
         let beat = Beat::verify(&message.encode(&keys[0]), &keys).unwrap();
-        let (observed, services) = (&self.prober.context.observed, &mut self.prober.heartbeats);
+        let observed = &self.prober.context.observed;
+        let services = &mut self.prober.heartbeats;
         let rows = observed.table.rows();
         if let Some(&row) = self.directory.get(&beat.identity())
             && let Ok(fate) = beat.apply(&rows[row], now.0)
@@ -251,7 +252,8 @@ fn stage() -> impl Strategy<Value = ReloadStage> {
                 let pings = if silent { "off" } else { "on" };
                 let services = [&[][..], &["web"], &["cron"], &SERVICES][services].join(", ");
                 if !hosts.is_empty() {
-                    let (name, hosts) = (["a", "b", "c"][at], hosts.join(", "));
+                    let name = ["a", "b", "c"][at];
+                    let hosts = hosts.join(", ");
                     lines.push(format!(
                         "- {{name: {name}, pings: {pings}, services: [{services}], targets: [{hosts}]}}\n"
                     ));
@@ -291,7 +293,8 @@ proptest! {
         now = now + 1_000_000_000;
         world.reload(last, now);
         let mut fresh = ReloadWorld::new();
-        (fresh.adopted, fresh.seq) = (world.adopted.clone(), world.seq);
+        fresh.adopted = world.adopted.clone();
+        fresh.seq = world.seq;
         fresh.reload(last, now);
         prop_assert_eq!(world.beat(now), fresh.beat(now));
         prop_assert_eq!(world.indexes(), fresh.indexes());

@@ -48,7 +48,8 @@ fn short_stop_of_the_monitor_hides_only_a_beat_that_was_due() {
     before.receive(beat(NAMES[0], 9, 1, 1), 9);
     let mut daily = service(0, NAMES[0]);
     let policy = &mut Arc::make_mut(&mut daily.expected).policy;
-    (policy.timeout, policy.interval) = (26 * HOUR, 24 * HOUR);
+    policy.timeout = 26 * HOUR;
+    policy.interval = 24 * HOUR;
     let hidden_until = |restarted: Moment, long_outage| {
         let mut after = BeatWorld::empty();
         let saved = before.sessions.save(&before.rows, FIRST).unwrap();

@@ -313,7 +313,8 @@ impl Site {
 
     /// Moves the hosts to the monitor's link, with the default limit of the neighbour table.
     pub fn on_link(mut self, is_alive: fn(u32) -> bool) -> Self {
-        (self.network.is_on_link, self.network.is_alive) = (true, is_alive);
+        self.network.is_on_link = true;
+        self.network.is_alive = is_alive;
         let neighbours = &self.network.observed.neighbours;
         neighbours.lock().set_limit(false, 1_024);
         for host in 0..self.hosts {
@@ -323,7 +324,8 @@ impl Site {
     }
 
     pub fn run(&mut self, seconds: u64) -> Cost {
-        let (network, mut cost) = (&mut self.network, Cost::default());
+        let network = &mut self.network;
+        let mut cost = Cost::default();
         let clock = network.clock.clone();
         for second in (clock.now() / SECOND..).take(seconds as usize) {
             while clock.now() < (second + 1) * SECOND {
@@ -363,8 +365,9 @@ impl Site {
 
     /// Runs, and also returns the fraction of the remote hosts' scheduled pings that was missed.
     pub fn run_with_loss(&mut self, seconds: u64) -> (Cost, f64) {
-        let (observed, is_remote, hosts) =
-            (self.network.observed.clone(), self.network.is_remote, self.hosts);
+        let observed = self.network.observed.clone();
+        let is_remote = self.network.is_remote;
+        let hosts = self.hosts;
         let counts = || {
             let states = &observed.target_states;
             let remote = (0..hosts).filter(|&host| is_remote(host)).map(TargetIndex);
@@ -372,7 +375,9 @@ impl Site {
                 (missed + states.scheduled_missed(host), all + states.scheduled(host))
             })
         };
-        let (before, cost, after) = (counts(), self.run(seconds), counts());
+        let before = counts();
+        let cost = self.run(seconds);
+        let after = counts();
         (cost, f64::from(after.0 - before.0) / f64::from(after.1 - before.1))
     }
 

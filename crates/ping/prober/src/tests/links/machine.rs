@@ -129,7 +129,8 @@ impl<'a> Machine<'a> {
             current = stage.fleet;
         }
         let sender = |number: usize| {
-            let (host, service) = (&plan.hosts[number / SERVICES], number % SERVICES);
+            let host = &plan.hosts[number / SERVICES];
+            let service = number % SERVICES;
             let [name, service] = [format!("h{}", host.number), format!("s{service}")];
             BeatSequence::new(&name, &service, Duration::ZERO, host.wants_acks, 1)
         };
@@ -205,7 +206,8 @@ impl<'a> Machine<'a> {
 
     /// Gives each target the next hop that the routes name.
     fn route(&mut self, now: u64) {
-        let (plan, observed) = (self.plan, &self.network.observed);
+        let plan = self.plan;
+        let observed = &self.network.observed;
         let works = |index: InterfaceIndex| {
             let mut phases = plan.links.iter().map(|link| link.at(now).0);
             phases.any(|phase| phase.index == index.0 && phase.state == LinkState::Up)
@@ -221,7 +223,8 @@ impl<'a> Machine<'a> {
                 self.hops.push(InterfaceIndex(index));
                 self.hops.len() - 1
             });
-            let (target, hop) = (TargetIndex(host.number), HopIndex(hop as u32));
+            let target = TargetIndex(host.number);
+            let hop = HopIndex(hop as u32);
             observed.set_hop(target, hop, &failed, Moment(now));
         }
         self.prober.set_links(Vec::new(), self.hops.clone().into());
@@ -260,7 +263,8 @@ impl<'a> Machine<'a> {
 
     /// Returns the link that a page for this host would name.
     pub fn blamed_link(&self, host: &Host) -> Option<String> {
-        let (outages, target) = (&self.prober.context.outages, TargetIndex(host.number));
+        let outages = &self.prober.context.outages;
+        let target = TargetIndex(host.number);
         let observed = &self.network.observed;
         let link = observed.failed_link(outages, &self.hops, target, self.services(host));
         link.map(|link| link.name.to_string())
@@ -268,7 +272,8 @@ impl<'a> Machine<'a> {
 
     /// Returns the losses that have been judged by now, and whether each was counted.
     pub fn take_judged_losses(&mut self, now: u64) -> Vec<(&'a Host, u64, bool)> {
-        let (losses, states) = (&mut self.network.losses, &self.network.observed.target_states);
+        let losses = &mut self.network.losses;
+        let states = &self.network.observed.target_states;
         let judged = std::iter::from_fn(|| losses.pop_front_if(|loss| loss.1 + JUDGED <= now));
         let missed = |host: &Host| states.scheduled_missed(TargetIndex(host.number));
         judged.map(|(host, sent, before)| (host, sent, missed(host) > before)).collect()
@@ -303,7 +308,8 @@ impl Network<'_> {
         let link = self.plan.paths(host, self.now).beats;
         // Frames reach the parent of a failed VLAN until the router's ARP entry expires.
         let is_resolved = self.plan.state(link, self.now.saturating_sub(ARP_LIFETIME)).carries();
-        let (carrier, parent) = (self.carrier(link), self.ebpf_parent(link));
+        let carrier = self.carrier(link);
+        let parent = self.ebpf_parent(link);
         let receiver = parent.filter(|_| is_resolved || carrier.is_some());
         let table = &self.observed.table;
         if self.plan.links[link].has_ebpf
@@ -336,8 +342,10 @@ impl Engine for Network<'_> {
         departures: &mut Vec<Departure>,
     ) -> Result<(), EngineError> {
         for target in targets.drain(..) {
-            let (host, row) = (&self.plan.hosts[target.get()], &table.rows()[target]);
-            let (paths, seq) = (self.plan.paths(host, self.now), row.open());
+            let host = &self.plan.hosts[target.get()];
+            let row = &table.rows()[target];
+            let paths = self.plan.paths(host, self.now);
+            let seq = row.open();
             let back = self.carrier(paths.pings).and(self.carrier(paths.replies));
             match back.filter(|_| host.is_alive(self.now)) {
                 Some(_) if host.fate == Fate::Lossy && seq.is_multiple_of(3) => {

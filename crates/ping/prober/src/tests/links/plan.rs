@@ -110,7 +110,9 @@ impl Host {
 
     fn draw(number: u32, links: usize, draws: &mut Draws) -> Self {
         let [link, other, third] = [(); 3].map(|()| draws.below(links as u64) as usize);
-        let (mut paths, mut backup, mut misrouted) = (Paths::by(link), None, None);
+        let mut paths = Paths::by(link);
+        let mut backup = None;
+        let mut misrouted = None;
         let is_pinged = draws.below(4) != 0;
         let mut has_tcp_probe = is_pinged && draws.below(4) == 0;
         match draws.below(6) {
@@ -224,7 +226,8 @@ fn draw_link(number: usize, indexes: &mut Vec<u32>, draws: &mut Draws) -> Link {
     let mut new_index = |draws: &mut Draws| indexes.swap_remove(draws.below(300) as usize);
     let mut phase =
         Phase { from: 0, state: draws.pick(&[Up, Up, Up, Dormant]), index: new_index(draws) };
-    let (mut phases, mut from) = (vec![phase], FIRST_FAULT);
+    let mut phases = vec![phase];
+    let mut from = FIRST_FAULT;
     while phase.from < LAST_FAULT {
         from += draws.pick(&[1, 2, 4, 10, 25, 40, 70, 120]) * SECOND;
         let state = match phase.state {
@@ -236,7 +239,8 @@ fn draw_link(number: usize, indexes: &mut Vec<u32>, draws: &mut Draws) -> Link {
         if phase.state == Removed && state != Removed && draws.below(4) != 0 {
             phase.index = new_index(draws);
         }
-        (phase.from, phase.state) = (from.min(LAST_FAULT), state);
+        phase.from = from.min(LAST_FAULT);
+        phase.state = state;
         phases.push(phase);
     }
     Link { name: format!("link{number}"), parent: None, has_ebpf: draws.below(3) != 0, phases }

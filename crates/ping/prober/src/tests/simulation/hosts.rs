@@ -122,7 +122,8 @@ impl SimulatedHost {
                 self.bursts = begins.then_some([length * (100 - percent) / percent, length]);
             }
             Trouble::RateLimit(_, time) => {
-                (self.rate_limit, self.next_answer) = (if begins { time } else { 0 }, 0);
+                self.rate_limit = if begins { time } else { 0 };
+                self.next_answer = 0;
             }
             Trouble::Twice(_) => change(&mut self.twice),
             Trouble::Load(_) => change(&mut self.load),
@@ -213,7 +214,8 @@ impl SimulatedHost {
 
     /// It is configured again: what its pings were before may count or not.
     pub fn forget(&mut self, now: u64) {
-        (self.reached, self.forgotten) = ([0; 2], now);
+        self.reached = [0; 2];
+        self.forgotten = now;
         for ping in &mut self.pings {
             if ping.end > now {
                 ping.outcome = TrueOutcome::Any;

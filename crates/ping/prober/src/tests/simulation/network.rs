@@ -286,7 +286,9 @@ impl SimulatedNetwork {
             None if now < host.hidden_until => TrueOutcome::Any,
             None => TrueOutcome::Lost,
         };
-        let (health, boot, is_twice) = (host.health(), host.boot, host.twice > 0);
+        let health = host.health();
+        let boot = host.boot;
+        let is_twice = host.twice > 0;
         let port = PORTS.index(round, seq);
         let is_lost_here = self.is_lost_here(links, port, now, received);
         let host = &mut self.hosts[number as usize];
@@ -479,7 +481,8 @@ impl SimulatedNetwork {
         let Some(&row) = self.directory.get(&beat.identity()) else {
             return false;
         };
-        let (row, check) = (&self.table.rows()[row], &self.table.hosts()[row]);
+        let check = &self.table.hosts()[row];
+        let row = &self.table.rows()[row];
         let fate = (!beat.is_for_daemon()).then(|| beat.apply(row, incoming.received).ok());
         if fate == Some(Some(BeatFate::Ok)) {
             check.set_interface(index(incoming.link));
@@ -517,7 +520,8 @@ impl Engine for SimulatedNetwork {
             let Some(address) = address.map(Ipv4Addr::from) else {
                 return true;
             };
-            let (seq, class) = (row.open(), classes[row.class()]);
+            let seq = row.open();
+            let class = classes[row.class()];
             let left = self.ping(target, seq, row.round(), class, address);
             departures.push(Departure { target, seq, at, left });
             false

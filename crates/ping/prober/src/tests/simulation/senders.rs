@@ -101,7 +101,8 @@ impl BeatSenders {
     /// The monitor knows a host as if it were new: it has no memory by which it could tell recorded beats from others.
     pub fn forget_records(&mut self, host: u32) {
         for sender in self.of_mut(host, None) {
-            (sender.last, sender.recorded) = (None, None);
+            sender.last = None;
+            sender.recorded = None;
         }
     }
 
@@ -162,7 +163,8 @@ impl BeatSender {
     /// Its service is restarted, which takes so many ms as it announces, or works again.
     pub fn restart_service(&mut self, announced: u32, begins: bool) {
         if begins {
-            (self.restarting, self.reports) = (self.restarting + 1, REPORTS);
+            self.restarting = self.restarting + 1;
+            self.reports = REPORTS;
             self.announced = self.announced.max(announced);
         } else {
             self.restarting -= 1;
@@ -185,7 +187,8 @@ impl BeatSender {
     /// Its service no longer works, or does again.
     pub fn fail(&mut self, begins: bool) {
         if begins {
-            (self.failing, self.reports) = (self.failing + 1, REPORTS);
+            self.failing = self.failing + 1;
+            self.reports = REPORTS;
         } else {
             self.failing -= 1;
         }

@@ -46,7 +46,8 @@ impl Shortest {
         let Err(failure) = run(&scenario) else {
             return false;
         };
-        (self.scenario, self.failure) = (scenario, failure);
+        self.scenario = scenario;
+        self.failure = failure;
         true
     }
 

@@ -12,7 +12,8 @@ impl Leader {
     fn with_rule(rule: Arc<ActionRule>, now: Moment) -> Self {
         let mut leader = Self::new(MessageFormat::Slack);
         leader.runner = RuleRunner::new(0, rule, leader.live.extensions.board());
-        (leader.runner.leads, leader.now) = (true, now);
+        leader.runner.leads = true;
+        leader.now = now;
         leader.show([sized("a", 1)]);
         leader
     }

@@ -34,7 +34,8 @@ impl ServiceCensus {
     pub fn new(fleet: &Fleet, census: &Census) -> Self {
         let mut counted =
             Self { members: vec![(0, CensusEntry::UP); fleet.services.len()], ..Self::default() };
-        let (mut numbers, mut cohorts) = (HashMap::default(), Vec::new());
+        let mut numbers = HashMap::default();
+        let mut cohorts = Vec::new();
         for (number, service) in fleet.services() {
             let key = (census.cohort_of[service.target.get()], &*service.name);
             let cohort = *numbers.entry(key).or_insert_with(|| {
@@ -46,7 +47,8 @@ impl ServiceCensus {
         }
         let mut positions = HashMap::default();
         for (service, size) in cohorts {
-            let (group, mut cohort) = (census.group_of(service.target), Vec::new());
+            let group = census.group_of(service.target);
+            let mut cohort = Vec::new();
             for &domain in census.domains_of(service.target) {
                 let at = *(positions.entry((domain, &*service.name)))
                     .or_insert_with(|| counted.add_domain(domain, &service.name));

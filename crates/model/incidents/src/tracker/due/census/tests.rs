@@ -14,10 +14,12 @@ fn patched_census_equals_a_new_one() {
         });
         (census.domains.len(), census.standing(host), domains.collect::<BTreeSet<_>>())
     };
-    let (mut known, mut old, mut patches) =
-        (Census::default(), std::sync::Arc::<Fleet>::default(), 0);
+    let mut known = Census::default();
+    let mut old = std::sync::Arc::<Fleet>::default();
+    let mut patches = 0;
     for fleet in crate::tests::churn::fleets().take(400) {
-        let (mut new, changed) = (Census::new(&fleet, &topology), fleet.changes_since(&old));
+        let mut new = Census::new(&fleet, &topology);
+        let changed = fleet.changes_since(&old);
         if let Some((host, _)) = old.iter().nth(patches % 100) {
             known.set_entry(host, CensusEntry::of_host(Standing::Announced));
         }
@@ -33,7 +35,8 @@ fn patched_census_equals_a_new_one() {
             }
             patches += 1;
         }
-        (known, old) = (patched.unwrap_or(new), fleet);
+        known = patched.unwrap_or(new);
+        old = fleet;
     }
     assert!(patches > 200, "{patches}");
 }

@@ -21,7 +21,8 @@ impl SavedHosts {
     /// Converts the keys of hosts that have never answered, which is all that 0.3.0 saves.
     pub fn of_unanswered(keys: &[u64]) -> Self {
         let mut record = HostRecord::default();
-        (record.history.past, record.history.boot) = (Past::NeverAnswered, START);
+        record.history.past = Past::NeverAnswered;
+        record.history.boot = START;
         Self {
             departed: keys.iter().map(|&key| (key, record.clone())).collect(),
             ..Self::default()

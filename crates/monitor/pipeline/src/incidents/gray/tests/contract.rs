@@ -52,9 +52,11 @@ fn window(site: u32) -> Arc<MaintenanceWindow> {
 /// Pings the hosts whose turn it is, over the `link` of their site.
 fn pass_second(monitor: &mut Monitor, day: &Day, link: impl Fn(u32) -> Link) {
     monitor.seconds += 1;
-    let (observed, first) = (&monitor.live.observed, (monitor.seconds % INTERVAL) as u32);
+    let observed = &monitor.live.observed;
+    let first = (monitor.seconds % INTERVAL) as u32;
     for host in (first..day.sites * day.size).step_by(INTERVAL as usize) {
-        let (index, policy) = (TargetIndex(host), LossPolicy::default());
+        let index = TargetIndex(host);
+        let policy = LossPolicy::default();
         let rtt = day.ping(host, link(host / day.size), monitor.seconds);
         let row = &observed.table.rows()[index];
         let seq = row.open();
@@ -79,7 +81,8 @@ fn play(day: &Day) -> Result<Vec<Arc<Incident>>, String> {
         monitor.live.maintenance.configure(sites.map(window).collect());
         let known = monitor.opened.len();
         pass_second(&mut monitor, day, |site| day.link(site, now));
-        let (checker, open) = (Checker { day, fleet: &fleet, now }, monitor.tracker.open());
+        let checker = Checker { day, fleet: &fleet, now };
+        let open = monitor.tracker.open();
         let mut result =
             (monitor.opened[known..].iter()).try_for_each(|incident| checker.check_new(incident));
         if now % 7 == 0 {

@@ -14,7 +14,8 @@ use super::every;
 
 /// Returns the examples below, and a plain one for each further row of the table.
 pub fn all() -> Vec<Cause> {
-    let (mut causes, mut others) = (released(), Cause::examples());
+    let mut causes = released();
+    let mut others = Cause::examples();
     others.retain(|other| causes.iter().all(|cause| cause.kind() != other.kind()));
     causes.append(&mut others);
     causes

@@ -48,7 +48,8 @@ fn site(kind: IncidentKind, opening: Opening, dead_services: &[&str]) -> Inciden
 fn host(kind: IncidentKind, opening: Opening, dead_services: &[&str]) -> Incident {
     let mut headline = site(kind, opening, dead_services).headline;
     headline.scope = IncidentScope::Target(target("web", "web-5"));
-    (headline.count, headline.total) = (1, 1);
+    headline.count = 1;
+    headline.total = 1;
     with_sizes(Incident::new(headline), &[1])
 }
 
@@ -56,7 +57,8 @@ fn host(kind: IncidentKind, opening: Opening, dead_services: &[&str]) -> Inciden
 fn with_sizes(mut incident: Incident, sizes: &[u32]) -> Incident {
     for &affected in sizes {
         incident.timeline.push(Milestone { time: END, affected });
-        (incident.affected, incident.peak) = (affected, incident.peak.max(affected));
+        incident.affected = affected;
+        incident.peak = incident.peak.max(affected);
     }
     incident.eased = (2 * incident.affected <= incident.peak).then_some(END);
     incident.recovered = incident.eased.filter(|_| incident.affected == 0);
@@ -140,7 +142,8 @@ fn of_each_measurement() -> Vec<Incident> {
             incident.measurement = Some(measurement);
         })
     };
-    let (lossy, slow) = (measured(measurements[0]), measured(measurements[2]));
+    let lossy = measured(measurements[0]);
+    let slow = measured(measurements[2]);
     let later = [
         changed(lossy.clone(), |incident| incident.is_of_requests = true),
         changed(lossy.clone(), |incident| incident.has_dead_paths = true),
@@ -192,8 +195,10 @@ fn of_each_turn() -> Vec<Incident> {
         changed(lone(), |incident| incident.headline.add_total(1, 800)),
         changed(outage(), |incident| incident.headline.add_total(70, 337)),
         changed(outage(), |Incident { headline, .. }| {
-            let (label, value) = ("team".to_owned(), Some("db".to_owned()));
-            (headline.down, headline.facts.owner) = (70, Some(Owner { label, value }));
+            let label = "team".to_owned();
+            let value = Some("db".to_owned());
+            headline.down = 70;
+            headline.facts.owner = Some(Owner { label, value });
             headline.add_total(70, 337);
         }),
         with_sizes(lone(), &[0]),
@@ -208,11 +213,13 @@ fn of_each_turn() -> Vec<Incident> {
             incident.successors.push(straggler);
         }),
         changed(outage(), |incident| {
-            (incident.repeats, incident.repeated) = (7, END);
+            incident.repeats = 7;
+            incident.repeated = END;
         }),
         changed(site(IncidentKind::Down, Opening::None, &[]), |incident| {
             incident.headline.pattern = Pattern::Restarts;
-            (incident.repeats, incident.repeated) = (45, END);
+            incident.repeats = 45;
+            incident.repeated = END;
         }),
         changed(host(IncidentKind::Flapping, Opening::None, &[]), |incident| {
             incident.crash_loop = Some(crash_loop());
@@ -221,7 +228,8 @@ fn of_each_turn() -> Vec<Incident> {
         flapping(&["api", "db"]),
         changed(lone(), |incident| incident.became_unknown = true),
         changed(with_sizes(service, &[0]), |incident| {
-            (incident.repeats, incident.repeated) = (1, END);
+            incident.repeats = 1;
+            incident.repeated = END;
             incident.first_check = Some(check(CheckFailureKind::TimedOut, 1_000));
             incident.check = Some(check(CheckFailureKind::HttpStatus, 503));
         }),

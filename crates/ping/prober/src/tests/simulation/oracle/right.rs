@@ -16,7 +16,8 @@ const ANY: States = States(u8::MAX);
 
 impl States {
     const fn of<const N: usize>(states: [State; N]) -> Self {
-        let (mut bits, mut at) = (0, 0);
+        let mut bits = 0;
+        let mut at = 0;
         while at < N {
             bits |= 1 << states[at] as u8;
             at += 1;
@@ -78,7 +79,8 @@ impl Expectation {
     }
 
     fn expect(&mut self, right: States, by: u64) {
-        (self.right, self.by) = (right, by);
+        self.right = right;
+        self.by = by;
     }
 
     /// What is right for a service from `now` on (ns).

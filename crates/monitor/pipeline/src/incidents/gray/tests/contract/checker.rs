@@ -47,7 +47,8 @@ impl Checker<'_> {
     }
 
     pub fn check_new(&self, incident: &Incident) -> Result<()> {
-        let (headline, sites) = (&incident.headline, self.sites(incident));
+        let headline = &incident.headline;
+        let sites = self.sites(incident);
         ensure!(
             sites.keys().all(|&site| self.has_suffered(site, headline.kind)),
             "promise 3: an alert for a site that is healthy or repaired"
@@ -179,7 +180,8 @@ impl Checker<'_> {
         };
         let age = (LEARNING + self.now).saturating_sub(incident.headline.opened / 1_000);
         let is_lossy = |link: &Link| link.kind() == Some(IncidentKind::Loss);
-        let (mut low, mut high) = (0.0, 0.0);
+        let mut low = 0.0;
+        let mut high = 0.0;
         for (&site, &hosts) in &sites {
             let mut links: Vec<_> = self.past(site, MEMORY).collect();
             links.dedup();

@@ -91,7 +91,8 @@ impl Day {
         if draw(0..5) == 0 {
             day.faults.push((0..day.sites, 0..draw(200..900), Link::Lossy(6)));
         }
-        let (spread, theme) = ([1, 30, 240][draw(0..3) as usize], draw(0..4) as usize);
+        let spread = [1, 30, 240][draw(0..3) as usize];
+        let theme = draw(0..4) as usize;
         for site in 0..day.sites.min(draw(1..7) as u32) {
             let link = match draw([0..1, 0..3, 3..5, 0..5][theme].clone()) {
                 0 | 1 => Link::Lossy(draw(18..40)),
