@@ -348,7 +348,7 @@ pub fn has_merged_messages(frame: &Frame, keys: &[Key; 2]) -> bool {
     length > LEN
         && length.is_multiple_of(LEN)
         && datagram.has_magic()
-        && (datagram.packet()).is_ok_and(|first| first.signer(keys).is_some())
+        && datagram.packet().is_ok_and(|first| first.signer(keys).is_some())
 }
 
 /// Works like [`has_merged_messages`] at TC, where the payload, at offset `payload`, need not be in

@@ -72,7 +72,7 @@ impl Shop {
         lan.ip(&format!("addr add 192.0.2.1/24 dev {SWITCH}"));
         let monitor_machine = plug_in(&lan, "mon-1", MONITOR);
         let log_server =
-            (plan.ships_logs).then(|| http::serve(&lan, ([192, 0, 2, 1], LOG_PORT).into(), drop));
+            plan.ships_logs.then(|| http::serve(&lan, ([192, 0, 2, 1], LOG_PORT).into(), drop));
         let hosts = plan.hosts().iter();
         let hosts = hosts.map(|name| WebHost::start(name, &lan, &files, plan)).collect();
         let rack_switch = plan.has_rack.then(|| plug_in(&lan, "switch-b", RACK_SWITCH));

@@ -162,8 +162,7 @@ fn monitors_agree_on_the_past_after_a_partition_and_a_lost_disk() {
     until_down(&monitors[0], 1 + 19);
     ask(cluster.namespace(0), "maintenance add rack=r01 --for 3s --reason cables");
     let has_ended = || {
-        (api(&monitors[1], "events?maintenance=true").to_string().contains("has ended"))
-            .then_some(())
+        api(&monitors[1], "events?maintenance=true").to_string().contains("has ended").then_some(())
     };
     poll(WITHIN, has_ended).unwrap();
     fleet.revive(FRA);

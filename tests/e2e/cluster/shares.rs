@@ -165,7 +165,7 @@ fn every_monitor_knows_the_whole_fleet() {
         let status = || ask(&["status", "--group", "dead", "--nagios"]);
         let all_dead =
             format!("targets: {0} dead; critical group=dead: {0} of {0} hosts down", DEAD.1);
-        let knows = || (status().1.contains(&all_dead)).then_some(());
+        let knows = || status().1.contains(&all_dead).then_some(());
         assert!(poll(SLACK, knows).is_some(), "{}", status().1);
         assert_eq!(status().0, Some(2));
         let (_, list) = ask(&["targets", "--group", "dead", "--csv"]);

@@ -137,7 +137,7 @@ impl<'net> Trial<'net> {
     }
 
     fn until_done(&mut self, action: String) {
-        let is_done = || (self.fleet.actions().iter()).any(|line| line.starts_with(&action));
+        let is_done = || self.fleet.actions().iter().any(|line| line.starts_with(&action));
         self.until(&action, is_done);
         self.actions.push(action);
     }

@@ -47,7 +47,7 @@ fn read_sources(root: &Path, folder: &str, sources: &mut Vec<(String, String)>) 
 fn check_sources(sources: &[(String, String)]) -> Result<()> {
     let imports = imports(sources);
     let mut cleared = BTreeSet::new();
-    (imports.keys()).try_for_each(|file| visit(file, &imports, &mut Vec::new(), &mut cleared))
+    imports.keys().try_for_each(|file| visit(file, &imports, &mut Vec::new(), &mut cleared))
 }
 
 /// Searches depth first. `trail` has the files that lead here, and `cleared` those that lead to no
@@ -79,7 +79,7 @@ fn visit<'a>(
 
 fn imports(sources: &[(String, String)]) -> Imports<'_> {
     let modules =
-        (sources.iter()).filter_map(|(file, text)| Some((module_of(file)?, (&**file, text))));
+        sources.iter().filter_map(|(file, text)| Some((module_of(file)?, (&**file, text))));
     let modules: BTreeMap<_, _> = modules.collect();
     let imports = modules.iter().map(|(module, (file, text))| {
         let imported = paths_in(text, module).into_iter().filter_map(|path| {

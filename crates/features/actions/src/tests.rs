@@ -59,7 +59,7 @@ impl Actor {
     /// Takes over the verdicts of its monitor; `None`: the host is not configured.
     fn observe(&self, verdicts: [Option<State>; HOSTS], now: u64) {
         let fleet = self.live.fleet.load();
-        if !(fleet.targets.iter().map(Option::is_some)).eq(verdicts.iter().map(Option::is_some)) {
+        if !fleet.targets.iter().map(Option::is_some).eq(verdicts.iter().map(Option::is_some)) {
             self.live.fleet.store(fleet_of(verdicts).into());
         }
         for (host, state) in (0..).map(TargetIndex).zip(verdicts) {

@@ -179,7 +179,9 @@ impl Inventory {
         entries.sort_unstable_by_key(|&(&key, entry)| (order(entry), key));
         let alike = entries.chunk_by(|one, other| order(one.1) == order(other.1));
         let served = alike.map(|entries| ServedCertificate {
-            certificate: (entries.iter().map(|(_, entry)| &entry.certificate))
+            certificate: entries
+                .iter()
+                .map(|(_, entry)| &entry.certificate)
                 .find(|copy| !lacks_lifetime(copy))
                 .unwrap_or(&entries[0].1.certificate)
                 .clone(),

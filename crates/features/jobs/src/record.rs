@@ -355,7 +355,7 @@ impl JobRecord {
             stepped: self
                 .stepped
                 .map(|step| ClockStep { at: shift(step.at), due: shift(step.due) }),
-            maintenance: (self.maintenance.as_ref()).map(|time| shift(time.start)..shift(time.end)),
+            maintenance: self.maintenance.as_ref().map(|time| shift(time.start)..shift(time.end)),
             excused_until: self.excused_until.map(shift),
             refusal: self
                 .refusal

@@ -216,14 +216,17 @@ pub(super) fn make(
         objective: query.objective,
         target_count: total.targets,
         total: row(total, outages.len()),
-        groups: (in_order.into_iter().chain(groups))
+        groups: in_order
+            .into_iter()
+            .chain(groups)
             .map(|(group, sum)| GroupAvailability {
                 group: group.to_owned(),
                 targets: sum.targets,
                 availability: row(sum, in_group(group)),
             })
             .collect(),
-        zones: (zones.into_iter())
+        zones: zones
+            .into_iter()
             .map(|(zone, sum)| ZoneAvailability {
                 availability: row(sum, in_zone(&zone)),
                 zone: zone.into_owned(),

@@ -45,7 +45,7 @@ impl<'a> TargetSearch<'a> {
     pub fn find(&mut self, selector: &LabelMatchers) -> TargetSet {
         // Exclusions come last, so that a narrow selector never copies the whole fleet.
         let (excluding, including): (Vec<_>, Vec<_>) =
-            (selector.conditions.iter()).partition(|condition| condition.is_negated);
+            selector.conditions.iter().partition(|condition| condition.is_negated);
         let mut found = including.is_empty().then(|| self.all().clone());
         for condition in including.into_iter().chain(excluding) {
             found = Some(match (self.having(&condition.name, &condition.value), found) {

@@ -80,7 +80,7 @@ impl TargetShare {
 
     /// Returns the further assignment of a group.
     pub fn of_group(&self, group: &str) -> Option<&Assignment> {
-        let mut earlier = (self.by_group).range::<str, _>((Unbounded, Included(group)));
+        let mut earlier = self.by_group.range::<str, _>((Unbounded, Included(group)));
         let (key, assignment) = earlier.next_back()?;
         (**key == *group || key.ends_with('\0')).then_some(assignment)
     }

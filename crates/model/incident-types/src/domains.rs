@@ -274,8 +274,7 @@ impl Domains {
             Extent::Host(only) => *only == host,
             Extent::Domains(domains) => domains.iter().all(|domain| self.of(host).contains(domain)),
             Extent::Labels(labels) => self.fleet.target(host).is_some_and(|target| {
-                (labels.iter())
-                    .all(|(name, value)| self.fleet.label_of(target, name) == Some(value))
+                labels.iter().all(|(name, value)| self.fleet.label_of(target, name) == Some(value))
             }),
             Extent::Empty => false,
         }

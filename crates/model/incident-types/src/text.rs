@@ -45,7 +45,7 @@ impl Locale {
             unix_ms: headline.since,
             has_date,
         });
-        let end = (incident.written_end()).map(|end| WrittenTime::new(end, &self.zone, has_date));
+        let end = incident.written_end().map(|end| WrittenTime::new(end, &self.zone, has_date));
         let times = [headline.facts.time.clone(), start, end];
         times.into_iter().flatten().collect()
     }
@@ -121,7 +121,7 @@ impl Locale {
         if incident.down_before > 0 && incident.recovered.is_none() {
             summary = format!("{summary}; {} more already down", number(incident.down_before));
         }
-        let eased = (incident.eased).filter(|_| is_recovering(incident) && !has_relapsed(incident));
+        let eased = incident.eased.filter(|_| is_recovering(incident) && !has_relapsed(incident));
         let recovery = eased.map(|eased| {
             let part = if incident.affected > 0 { "mostly " } else { "" };
             let (noticed, time) = match incident.ending {
@@ -307,7 +307,7 @@ fn state(incident: &Incident, hosts: &str) -> String {
 
 /// Returns when the symptom ended, unless all members left without a recovery.
 fn end(incident: &Incident) -> Option<u64> {
-    (incident.until()).filter(|_| incident.withdrawn < incident.peak.max(1))
+    incident.until().filter(|_| incident.withdrawn < incident.peak.max(1))
 }
 
 /// Returns whether most members have recovered, and none has left in another way.

@@ -110,7 +110,7 @@ impl BeatSequence {
     pub fn answer(&mut self, message: &Message, now: Moment) -> Option<BeatAnswer> {
         let beat = &self.beat;
         let is_recent =
-            message.seq != 0 && (beat.seq.checked_sub(message.seq)).is_some_and(|age| age < WINDOW);
+            message.seq != 0 && beat.seq.checked_sub(message.seq).is_some_and(|age| age < WINDOW);
         let who = |beat: &Message| (beat.received, beat.sent, beat.epoch);
         if !is_recent || who(message) != who(beat) {
             return None;

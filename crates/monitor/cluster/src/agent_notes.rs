@@ -68,7 +68,7 @@ impl CarriedRestart {
         AgentRestart {
             service: self.service,
             number: self.number,
-            time: (self.time).saturating_sub_signed(clock_offset.saturating_mul(1_000)),
+            time: self.time.saturating_sub_signed(clock_offset.saturating_mul(1_000)),
             step: match self.has_succeeded {
                 None => RestartPhase::Started,
                 Some(true) => RestartPhase::Succeeded,
@@ -126,11 +126,11 @@ impl Topic for AgentNoteTopic {
         for (key, failure) in carried.check_failures {
             let failure = failure.map(|reason| KnownFailure {
                 reason: reason.into(),
-                restart_timeout: (carried.restarting.iter()).find_map(|&(found, millis)| {
+                restart_timeout: carried.restarting.iter().find_map(|&(found, millis)| {
                     (found == key).then(|| Duration::from_millis(millis))
                 }),
             });
-            (self.0.check_failures).set_of_peer(message.from, key, failure);
+            self.0.check_failures.set_of_peer(message.from, key, failure);
         }
         let restarts = self.0.extensions.board::<AgentRestarts>();
         for restart in carried.agent_restarts {
@@ -171,9 +171,9 @@ mod tests {
         let key = fleet.service_key(service).unwrap();
         let failure = CheckFailure::new(CheckFailureKind::ExitCode, 2, &[b'p'; 99], &[b'o'; 999]);
         let set = |key, failure: Option<&CheckFailure>| {
-            (observer.0.check_failures).set(key, failure.cloned().map(Into::into));
+            observer.0.check_failures.set(key, failure.cloned().map(Into::into));
         };
-        let known = || (peer.0.check_failures).behind(&Cause::SessionEnded, &fleet, service);
+        let known = || peer.0.check_failures.behind(&Cause::SessionEnded, &fleet, service);
 
         (0..500).chain([key]).for_each(|key| set(key, Some(&failure)));
         let stream = &mut *observer.announcer(0);
@@ -186,7 +186,7 @@ mod tests {
         pass(stream, &peer);
         assert!(known().is_some());
         let in_restart = |minutes| {
-            (peer.0.check_failures).of_restart(&fleet, service, Duration::from_mins(minutes))
+            peer.0.check_failures.of_restart(&fleet, service, Duration::from_mins(minutes))
         };
         assert_eq!(in_restart(2), None);
         let restarting = KnownFailure {

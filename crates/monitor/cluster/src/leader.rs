@@ -120,7 +120,7 @@ async fn elect_by_gossip(
         let members_now = members.borrow_and_update().clone();
         let now = clock::boot_time();
         let leader = elect(&members_now, &names);
-        able_since = (able(&members_now).contains(own)).then(|| able_since.unwrap_or(now));
+        able_since = able(&members_now).contains(own).then(|| able_since.unwrap_or(now));
         // Monitors that recover together would each lead until they hear of the others.
         let must_wait = able_since.is_some_and(|since| now < since + CHECK_INTERVAL);
         let name = leader.map(|leader| names[leader].clone());

@@ -182,7 +182,7 @@ fn groups_that_do_not_fit_into_the_digest_move_together() {
     for group in differences.update(&members(&names), 0, Moment(0) + SMALL_DELAY) {
         let observers = 1;
         let members = [0].into();
-        (share.by_group).insert(group.0, Assignment { observers, members });
+        share.by_group.insert(group.0, Assignment { observers, members });
     }
     let moves = ["rack-0000", "rack-3999"].map(|group| share.of_group(group).is_some());
     assert_eq!(moves, [false, true]);

@@ -94,7 +94,7 @@ fn repeated_hashes(hashes: impl Iterator<Item = u64>) -> HashSet<u64> {
 pub(super) fn find_services(targets: &[ConfiguredTarget], classes: &[Class], problems: &Problems) {
     // A target with invalid settings may have no class.
     let has_services = |target: &&ConfiguredTarget| {
-        (classes.get(target.class.get())).is_some_and(|class| !class.services.is_empty())
+        classes.get(target.class.get()).is_some_and(|class| !class.services.is_empty())
     };
     // Few targets share a host, and a map of all services would take a second for each million.
     let state = RandomState::default();

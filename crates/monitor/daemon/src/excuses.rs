@@ -47,7 +47,7 @@ impl ExcuseWatch {
     /// Adds the pings that were excused since the last call.
     pub(super) fn add(&mut self, counts: ExcuseCounts, now: Moment) {
         self.0.retain(|_, episode| {
-            (episode.recent).retain(|&(at, ..)| now.since(at) < nanos(PERIOD));
+            episode.recent.retain(|&(at, ..)| now.since(at) < nanos(PERIOD));
             !episode.recent.is_empty()
         });
         for ((interface, excuse), count) in counts {

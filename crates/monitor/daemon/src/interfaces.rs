@@ -160,10 +160,10 @@ impl Interfaces {
             let receive = if !is_used && kernel.as_ref().is_some_and(lacks_programs) {
                 Chosen::instead(Receive::Socket, NOT_IN_MAIN_TABLE)
             } else {
-                (self.receivers.attach(kernel, link, demand, senders, monitor)).await
+                self.receivers.attach(kernel, link, demand, senders, monitor).await
             };
             let transmit = if is_used {
-                (self.senders.open(link, demand, receive.engine, monitor)).await
+                self.senders.open(link, demand, receive.engine, monitor).await
             } else {
                 Chosen::new(Transmit::Socket, EngineReason::Configured)
             };

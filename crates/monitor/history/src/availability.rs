@@ -509,7 +509,9 @@ impl FleetHistory {
         for host in self.service.iter().flat_map(ServiceHistory::hosts) {
             has_events[host as usize] = false;
         }
-        let eventful = (self.service.as_ref())
+        let eventful = self
+            .service
+            .as_ref()
             .map_or_else(|| self.timelines.numbers(), ServiceHistory::eventful);
         for &number in &eventful {
             has_events[number as usize] = true;

@@ -40,7 +40,7 @@ impl Epochs {
     pub fn coverage(&self, window: &Range<u64>, recorded: &TimeSet, now: u64) -> HistoryCoverage {
         let shifted = |time: &Range<u64>, skew: u64| time.start + skew..time.end + skew;
         let mut steady: Vec<_> =
-            (self.0.iter()).map(|(time, skew)| overlap(time, &shifted(window, *skew))).collect();
+            self.0.iter().map(|(time, skew)| overlap(time, &shifted(window, *skew))).collect();
         // A window that ends now also covers records that a step back has left in the future.
         if let Some((_, skew)) = self.0.last().filter(|_| window.end >= now) {
             steady.push(shifted(window, *skew));

@@ -124,8 +124,8 @@ fn details(facts: &CauseFacts, words: &str) -> Vec<StoredDetail> {
         facts.details.icmp_error.map(Detail::IcmpError),
         facts.details.sender.map(address).map(Detail::Sender),
         facts.details.failure.map(Failure::to_number).map(Detail::Failure),
-        (facts.details.redirected_to.as_deref().map(store)).map(Detail::RedirectedTo),
-        (facts.details.description.as_deref().map(store)).map(Detail::Description),
+        facts.details.redirected_to.as_deref().map(store).map(Detail::RedirectedTo),
+        facts.details.description.as_deref().map(store).map(Detail::Description),
         path.map(Detail::Path),
         facts.details.text.as_deref().map(store).map(Detail::Text),
     ];

@@ -67,7 +67,7 @@ impl<K: Copy + Eq + Hash> Flapping<K> {
 
     /// Returns the time at which each service last ceased to be `dead`. Hold the lock briefly.
     pub fn last_dead(&self) -> MutexGuard<'_, HashMap<K, Moment>> {
-        (self.last_dead.lock()).unwrap_or_else(PoisonError::into_inner)
+        self.last_dead.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<K, Option<RecentOutages>>> {

@@ -116,17 +116,16 @@ impl Overview<'_> {
     /// agent has announced a restart for that failure.
     pub fn failed_restart(&self, service: ServiceIndex) -> Option<FailedCheck> {
         let verdict = self.service_verdict(service);
-        let service =
-            (self.fleet.service(service)).filter(|_| verdict.state() == State::Critical)?;
+        let service = self.fleet.service(service).filter(|_| verdict.state() == State::Critical)?;
         let age = self.own.age(verdict.since());
-        (self.own.live.check_failures).of_restart(&self.fleet, service, age)
+        self.own.live.check_failures.of_restart(&self.fleet, service, age)
     }
 
     /// Returns the services that are not up, in ascending order, without reading the others.
     pub fn services_other_than_up(&self) -> impl Iterator<Item = (ServiceIndex, &Service)> {
         let verdicts = self.service_verdicts();
         let indexes = verdicts.services_other_than_up(self.fleet.services.len());
-        (indexes.into_iter()).filter_map(|index| Some((index, self.fleet.service(index)?)))
+        indexes.into_iter().filter_map(|index| Some((index, self.fleet.service(index)?)))
     }
 
     fn service_verdicts(&self) -> &Verdicts<ServiceIndex> {
@@ -282,7 +281,7 @@ impl Overview<'_> {
     pub fn was_dead_after(&self, index: ServiceIndex, start: Moment) -> bool {
         let live = self.own.live;
         let end = if let Some(shared) = live.shared.get() {
-            let key = (self.fleet.service(index)).and_then(|one| self.fleet.service_key(one));
+            let key = self.fleet.service(index).and_then(|one| self.fleet.service_key(one));
             key.and_then(|key| shared.flapping.last_dead().get(&key).copied())
         } else {
             let row = live.observed.sessions.row_index(index);
@@ -380,7 +379,7 @@ impl Overview<'_> {
             target: self.fleet.target(index)?,
             index,
             verdict,
-            cause: (self.own.live.check_failures).explain_service(cause, &self.fleet, service),
+            cause: self.own.live.check_failures.explain_service(cause, &self.fleet, service),
             is_flapping,
             loss: None,
             maintenance: self.maintenance_of(index),
@@ -426,7 +425,7 @@ impl Overview<'_> {
         };
         let probe = self.fleet.class_of(target).probe;
         let cause = cause_with_service(verdict, probe, self.fleet.services_of(index).map(service));
-        (self.own.live.check_failures).explain_host(cause, verdict.state(), &self.fleet, index)
+        self.own.live.check_failures.explain_host(cause, verdict.state(), &self.fleet, index)
     }
 
     fn maintenance_of(&self, index: TargetIndex) -> Option<&MaintenanceWindow> {

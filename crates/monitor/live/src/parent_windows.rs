@@ -162,7 +162,8 @@ impl Tally {
         }
         self.silent.retain(|&(since, host)| {
             overview.time(since) >= began
-                && (overview.reading(host))
+                && overview
+                    .reading(host)
                     .is_none_or(|reading| !reading.class.pinged || reading.pongs() > 0)
         });
         self.silent.sort_unstable();

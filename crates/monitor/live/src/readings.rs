@@ -237,14 +237,14 @@ impl<'a> ServiceReading<'a> {
     pub fn cause(&self) -> Cause {
         let Snapshot { live, fleet, .. } = self.snapshot;
         let cause = self.verdict.cause(|_| self.service.name.clone());
-        (live.check_failures).explain_service(cause, fleet, self.service)
+        live.check_failures.explain_service(cause, fleet, self.service)
     }
 
     /// Returns the length of the restart that it has announced, counted from its last beat.
     pub fn restart_time(&self) -> Option<Duration> {
         let sessions = &self.snapshot.live.observed.sessions;
         let beat = self.row.newest_beat();
-        let details = (sessions.is_heard(self.index)).then(|| sessions.details(self.index))?;
+        let details = sessions.is_heard(self.index).then(|| sessions.details(self.index))?;
         details.restart.until(beat.seq).0.checked_sub(beat.at).map(Duration::from_nanos)
     }
 
@@ -304,8 +304,8 @@ impl<'a> TargetReading<'a> {
             return Cause::Failed(failure);
         }
         let Snapshot { live, fleet, .. } = self.snapshot;
-        let cause = (live.published.causes).complete(self.index, self.with_wrong_key(cause));
-        (live.check_failures).explain_host(cause, self.verdict.state(), fleet, self.index)
+        let cause = live.published.causes.complete(self.index, self.with_wrong_key(cause));
+        live.check_failures.explain_host(cause, self.verdict.state(), fleet, self.index)
     }
 
     /// Adds invalid signatures to a cause that they can explain.
@@ -329,7 +329,7 @@ impl<'a> TargetReading<'a> {
     fn sends_with_wrong_key(&self) -> bool {
         let wrong_keys = &self.observed().wrong_keys;
         let now = self.snapshot.at;
-        let name = (self.services().next()).map(|service| service.service.identity[0]);
+        let name = self.services().next().map(|service| service.service.identity[0]);
         let claimed = || wrong_keys.name_at(self.target.address?.ip(), now);
         name.is_some_and(|name| wrong_keys.has_name(name, now))
             || claimed().is_some_and(|name| !self.snapshot.live.expects_beats_of(name))

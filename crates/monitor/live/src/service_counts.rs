@@ -63,7 +63,7 @@ impl ServiceCounts {
             return self.not_up.push(AlikeServices { verdict, failure: failure.cloned(), hosts });
         };
         alike.hosts += hosts;
-        if let Some(shared) = (alike.failure.as_mut()).filter(|shared| Some(&**shared) != failure) {
+        if let Some(shared) = alike.failure.as_mut().filter(|shared| Some(&**shared) != failure) {
             shared.output = Box::default();
         }
     }

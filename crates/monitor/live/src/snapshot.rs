@@ -183,7 +183,7 @@ impl Live {
     pub fn incident_report(&self, incident: &Incident) -> IncidentReport {
         let extensions = self.extensions.all();
         IncidentReport {
-            tried: (extensions.iter()).find_map(|one| one.tried(incident, &self.incidents)),
+            tried: extensions.iter().find_map(|one| one.tried(incident, &self.incidents)),
             ..incident.into()
         }
     }
@@ -191,7 +191,7 @@ impl Live {
     /// Returns the summary of an incident for Prometheus, followed by what has been tried.
     pub fn alert_text(&self, incident: &Incident) -> String {
         let extensions = self.extensions.all();
-        let notes = (extensions.iter()).filter_map(|one| one.alert_note(incident, &self.incidents));
+        let notes = extensions.iter().filter_map(|one| one.alert_note(incident, &self.incidents));
         notes.fold(incident.summary.clone(), |text, note| text + "; " + &note)
     }
 

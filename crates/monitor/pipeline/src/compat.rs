@@ -45,7 +45,7 @@ pub fn digest_of_sessions(live: &Live, fleet: &Fleet) -> u64 {
 
 /// Returns whether a monitor of release 0.4.0 or earlier is heard.
 pub fn has_older_peer(members: &[MemberStatus]) -> bool {
-    (members.iter()).any(|member| member.is_heard() && !member.confirms_up)
+    members.iter().any(|member| member.is_heard() && !member.confirms_up)
 }
 
 /// Returns the release that used the file of open incidents before this one. No one form of an open

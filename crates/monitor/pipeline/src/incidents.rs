@@ -158,7 +158,7 @@ impl IncidentDriver {
         let board = &live.incidents;
         let has_state = open.is_some();
         let readable_by = open.as_ref().map(|open| open.readable_by);
-        let readable_by = *(board.readable_by).get_or_init(|| readable_by.unwrap_or_default());
+        let readable_by = *board.readable_by.get_or_init(|| readable_by.unwrap_or_default());
         let (saved, paths) = open.map(|open| (open.incidents, open.paths)).unzip();
         let ids = ended.iter().map(|incident| incident.headline.id.clone());
         let tracker = Tracker::new(locale, saved, ids.collect());

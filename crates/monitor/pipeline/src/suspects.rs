@@ -243,7 +243,7 @@ impl Surroundings {
         if self.maintenance.contains_key(&index) {
             return None;
         }
-        let path = (target.address).and_then(|at| self.network.main_path(at.ip(), &class.egress));
+        let path = target.address.and_then(|at| self.network.main_path(at.ip(), &class.egress));
         let path = path.filter(|path| path.interface != InterfaceIndex::default());
         Some(Location {
             interface: path.map(|path| path.interface),

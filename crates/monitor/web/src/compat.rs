@@ -18,8 +18,7 @@ pub(crate) fn adapt(request: &HeaderMap, answer: &[u8]) -> Option<Bytes> {
         _ => return None,
     };
     // Builds between two releases have the older version number. Only they ask for JSON by name.
-    let is_tolerant =
-        (request.get(header::ACCEPT)).is_some_and(|types| types == "application/json");
+    let is_tolerant = request.get(header::ACCEPT).is_some_and(|types| types == "application/json");
     if is_tolerant || !str::from_utf8(answer).ok()?.contains("\"kind\"") {
         return None;
     }
@@ -38,7 +37,8 @@ fn replace_kinds(value: &mut Value, release: Release) -> bool {
     let mut replace = |part: &mut Value| is_changed |= replace_kinds(part, release);
     match value {
         Value::Array(items) => items.iter_mut().for_each(replace),
-        Value::Object(fields) => (fields.iter_mut())
+        Value::Object(fields) => fields
+            .iter_mut()
             .filter(|(name, _)| *name != "labels")
             .for_each(|(_, field)| replace(field)),
         _ => {}

@@ -135,7 +135,9 @@ impl Kernel {
         let old = self.interfaces.iter().position(|old| old.index == index);
         let stamp = match old {
             Some(old) => self.interfaces.swap_remove(old).stamp,
-            None => (self.programs.as_mut())
+            None => self
+                .programs
+                .as_mut()
                 .and_then(|all| attach_stamp(all, (name, index), self.filter_handle)),
         };
         let new =

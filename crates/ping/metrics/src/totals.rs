@@ -70,7 +70,7 @@ impl SeriesTotal {
                     let mut added = Bucket::default();
                     added.set_upper_bound(bound);
                     added.set_cumulative_count(bucket.cumulative_count() + count);
-                    (bucket.upper_bound().total_cmp(&bound).is_eq()).then_some(added)
+                    bucket.upper_bound().total_cmp(&bound).is_eq().then_some(added)
                 });
                 let buckets: Option<Vec<_>> = buckets.collect();
                 let is_same = now.get_bucket().len() == earlier.len();

@@ -84,7 +84,7 @@ impl Context {
         let first = self.ports.first[usize::from(is_ipv6)]?;
         let number = first.get().wrapping_add(self.port(row, flight).into());
         let path = self.host_path(flight.target);
-        (self.outages).excuse(&path, Port { is_ipv6, number }, flight.at)
+        self.outages.excuse(&path, Port { is_ipv6, number }, flight.at)
     }
 
     pub(crate) fn may_have_lost(&self, row: &Row, flight: PingInFlight) -> bool {

@@ -81,7 +81,10 @@ impl Interruptions {
     }
 
     fn add(&mut self, port: Option<Port>, mut from: Moment, until: Moment) {
-        let previous = (self.recent.iter().rev())
+        let previous = self
+            .recent
+            .iter()
+            .rev()
             .take_while(|earlier| earlier.until + MERGE_WITHIN >= from)
             .position(|earlier| earlier.port == port);
         if let Some(previous) =
@@ -107,7 +110,10 @@ impl Interruptions {
         now: Moment,
     ) -> u64 {
         let since = since.max(self.forgotten_until);
-        let newest_first = (self.recent.iter().rev())
+        let newest_first = self
+            .recent
+            .iter()
+            .rev()
             .take_while(|interruption| interruption.until > since)
             .filter(|interruption| interruption.port.is_none() || interruption.port == port);
         let mut missed = 0;

@@ -199,7 +199,7 @@ impl Prober {
         observed.table.hosts()[target].record_miss();
         observed.paths.record_miss(target, self.context.path(row, flight).into());
         self.follow_ups.rejections.miss(flight, self.rejection_key(row));
-        (self.follow_ups.confirmations).note_miss(flight, before.missed);
+        self.follow_ups.confirmations.note_miss(flight, before.missed);
         let alive = self.follow_ups.witnesses.miss(&self.context, flight);
         self.reports.extend(alive);
     }
@@ -221,7 +221,7 @@ impl Prober {
         let path = self.context.path(row, flight);
         observed.paths.record_answer(target, path.into());
         observed.target_states.see_boot(target, row.boot());
-        let missed = (self.follow_ups.confirmations).end_misses(target, before.missed);
+        let missed = self.follow_ups.confirmations.end_misses(target, before.missed);
         let lost = if has_loss { missed } else { 0 };
         observed.target_states.record_loss(target, lost, flight.is_scheduled, class.loss);
         if lost > 0 {
@@ -249,7 +249,7 @@ impl Prober {
         }
         let end = flight.at + u64::from(self.context.classes[row.class()].timeout_ns);
         let path = self.context.host_path(flight.target);
-        (self.context.outages).claim_lost_frame(&path, (flight.at, end))
+        self.context.outages.claim_lost_frame(&path, (flight.at, end))
     }
 
     /// Returns whether the host's newest pong reported more load than its policy allows.

@@ -49,7 +49,7 @@ impl BeatHandler for BeatRouter<'_> {
         let sessions = &self.observed.sessions;
         *self.read += 1;
         if AgentNote::is_in(beat.message()) {
-            let report = (self.heartbeats).receive_note(beat.message(), arrival, rows, sessions);
+            let report = self.heartbeats.receive_note(beat.message(), arrival, rows, sessions);
             self.reports.extend(report);
             // Like a query, a note is valid and records no heartbeat.
             return (BeatFate::Duplicate, None);

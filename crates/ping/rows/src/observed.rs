@@ -177,10 +177,11 @@ impl Observed {
             // A beat shows that its own link works, whatever the kernel says.
             let beats = services.iter().filter(|(of, _)| outages.is_on(of.incoming, link));
             let heard = beats.fold(path.heard, |heard, (of, _)| heard.max(of.heard));
-            (outages.works_since([link], &HostPath { heard, ..*path })).err()
+            outages.works_since([link], &HostPath { heard, ..*path }).err()
         };
         let mut hidden = services.iter().filter(|&&(_, is_hidden)| is_hidden);
-        (hidden.find_map(|(path, _)| failed(path.incoming, path)))
+        hidden
+            .find_map(|(path, _)| failed(path.incoming, path))
             .or_else(|| host.interfaces().into_iter().find_map(|link| failed(link, &host)))
     }
 

@@ -106,7 +106,7 @@ impl LocalOutages {
         (sent, end): (Moment, Moment),
     ) -> Option<Excuse> {
         let nic = self.interface(path.receiver(), path)?.parent;
-        (self.lost_frames.claim(nic, sent, end)).then_some(Excuse::Frames(nic))
+        self.lost_frames.claim(nic, sent, end).then_some(Excuse::Frames(nic))
     }
 
     /// Records a turn of the monitor's loop, to detect pauses. `boot_time` is `now` on the clock
@@ -150,7 +150,7 @@ impl LocalOutages {
         if let Some(link) = receivers.find(|link| may_have_lost(link.lossless_since())) {
             return Some(Excuse::Frames(link.interface.parent));
         }
-        let has_xdp = (self.interface(path.receiver(), path)).is_some_and(|link| link.has_xdp);
+        let has_xdp = self.interface(path.receiver(), path).is_some_and(|link| link.has_xdp);
         if !has_xdp && self.overflowed(port) >= sent {
             return Some(Excuse::Socket);
         }

@@ -64,7 +64,9 @@ fn facts(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> {
         ("first step", incident.first_step.clone()),
         (
             "tried",
-            (report.tried.as_ref())
+            report
+                .tried
+                .as_ref()
                 .map(|tried| tried.sentence(|time| local(time, now).strftime("%R").to_string())),
         ),
         ("id", Some(report.id.clone())),

@@ -283,7 +283,9 @@ impl TopView {
         let groups: Vec<_> = groups.map(|group| group.group.clone()).collect();
         let targets = answer.targets.targets.iter();
         let targets: Vec<_> = targets.map(|target| target.id.clone()).collect();
-        let events: Vec<_> = (answer.events.iter())
+        let events: Vec<_> = answer
+            .events
+            .iter()
             .map(|listed| {
                 let step = listed.action.as_ref().map(|step| step.id.clone());
                 (listed.event.id, step)

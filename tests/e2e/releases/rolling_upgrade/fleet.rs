@@ -85,7 +85,7 @@ impl<'net> Fleet<'net> {
 
     fn blackhole(&self, change: &str, hosts: &[String]) {
         for host in hosts {
-            (self.cluster.net.fleet).ip(&format!("route {change} blackhole {host} table local"));
+            self.cluster.net.fleet.ip(&format!("route {change} blackhole {host} table local"));
         }
     }
 

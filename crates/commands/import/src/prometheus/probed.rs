@@ -145,7 +145,7 @@ fn add_lists<'a>(job: &'a ScrapeJob<'_>, set: &[&'a ProbeModule], draft: &mut Dr
         let filter = ListFilter { modules: set, has_several_modules };
         let rules = lists::rules(job.written_rules, &job.added, Some(&filter));
         draft.group.lists.push(("relabel_configs", rules));
-        (draft.group.exporters).extend(job.fixed_address().map(str::to_owned));
+        draft.group.exporters.extend(job.fixed_address().map(str::to_owned));
         draft.used.extend(used.iter().map(|module| (&*module.name, **module)));
     }
     true

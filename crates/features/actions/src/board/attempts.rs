@@ -165,7 +165,7 @@ impl<'a> Attempts<'a> {
             _ => format!("{} times", number(count)),
         };
         // A line with a timestamp changes without end, even if several hosts print it at once.
-        let output = (self.output).filter(|_| self.runs <= max_exact || self.outputs.len() == 1);
+        let output = self.output.filter(|_| self.runs <= max_exact || self.outputs.len() == 1);
         let details = match (self.error, output) {
             (Some(error), Some(output)) => format!(" ({error}; last output: {output})"),
             (Some(error), None) => format!(" ({error})"),

@@ -61,7 +61,7 @@ impl<'a> Drains<'a> {
     /// Returns whether the record at a position is about a drain that has worked and is over.
     pub fn is_past(&self, position: usize, record: &ActionRecord) -> bool {
         record.method == ActionMethod::Drain
-            && (self.0.get(&(&record.target, key(record)))).is_none_or(|&(start, state)| {
+            && self.0.get(&(&record.target, key(record))).is_none_or(|&(start, state)| {
                 position < start || matches!(state, DrainState::Ended(_) | DrainState::Stuck(_))
             })
     }
@@ -110,7 +110,7 @@ pub(super) fn peak(records: &[Arc<ActionRecord>]) -> usize {
     // A host gets a slot at the instant at which another leaves it, and their records have any
     // order.
     for instant in records.chunk_by(|one, next| one.time == next.time) {
-        for record in (instant.iter()).filter(|record| record.method == ActionMethod::Drain) {
+        for record in instant.iter().filter(|record| record.method == ActionMethod::Drain) {
             let drains = drained.entry(&record.target).or_default();
             if record.step == ActionStep::Started {
                 drains.insert(key(record));

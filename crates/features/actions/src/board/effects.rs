@@ -204,7 +204,7 @@ impl ActionBoard {
     ) -> Vec<TargetIndex> {
         let rules = self.effects.load();
         let mut all = Vec::new();
-        for rule in (rules.iter()).filter(|rule| rule.method == ActionMethod::Drain) {
+        for rule in rules.iter().filter(|rule| rule.method == ActionMethod::Drain) {
             let active = rule.drained.get(fleet, || {
                 let active = rule.subjects.iter().zip(0..);
                 let active = active.filter(|((_, limit), _)| limit.is_none());

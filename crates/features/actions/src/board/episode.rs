@@ -41,7 +41,7 @@ pub(super) fn runs(
 fn by_action(records: Records) -> Vec<Records> {
     let mut actions = Vec::<Records>::new();
     for record in records {
-        match (actions.iter_mut()).find(|action| action[0].is_of_same_action(&record)) {
+        match actions.iter_mut().find(|action| action[0].is_of_same_action(&record)) {
             Some(action) => action.push(record),
             None => actions.push(vec![record]),
         }
@@ -123,7 +123,7 @@ impl ActionBoard {
     /// began before the recovery keeps its later steps, until the incident closes.
     pub(super) fn of_members(&self, incident: &Incident, others: &Incidents) -> Records {
         let headline = &incident.headline;
-        let end = (headline.ended).map_or(u64::MAX, |end| end.saturating_add(CLOCK_ERROR));
+        let end = headline.ended.map_or(u64::MAX, |end| end.saturating_add(CLOCK_ERROR));
         let recovered = incident.recovered.unwrap_or(end);
         let mut hosts = self.unnamed_members(incident, end);
         hosts.extend(incident.members.iter().cloned());

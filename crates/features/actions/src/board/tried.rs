@@ -67,7 +67,7 @@ impl ActionBoard {
         let ended = ends.iter().map(|end| end.time).max().map(|time| {
             let text = drains::ended_text(has_several_hosts(incident));
             // The limit applies now. No record says whether it also ended the drains.
-            let limit = (ends.iter()).find_map(|end| Some(self.limit_on(end)?.text(&end.rule)));
+            let limit = ends.iter().find_map(|end| Some(self.limit_on(end)?.text(&end.rule)));
             (time, limit.map_or_else(|| text.to_owned(), |limit| format!("{limit}; {text}")))
         });
         let returns = ended.into_iter().chain(drains.failed_returns(has_several_hosts(incident)));

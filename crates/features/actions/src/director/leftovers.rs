@@ -13,7 +13,7 @@ impl Director {
         for gone in dropped {
             if rules().all(|rule| rule.name != gone.name) {
                 self.metrics.remove_counters(&gone.name);
-                (self.shared_orders.continued).set(&gone.name, HashMap::new());
+                self.shared_orders.continued.set(&gone.name, HashMap::new());
             }
             if let Action::Haproxy(haproxy) = &gone.action {
                 let is_used = rules().any(

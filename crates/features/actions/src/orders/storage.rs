@@ -109,7 +109,7 @@ impl ActionStorage {
         let mut reading = std::mem::take(&mut self.reading);
         let taken = reading.poll(|(files, hold)| {
             self.maintenance.set_hold(hold);
-            (self.shared.changed()).retain(|name, _| !files.contains_key(name));
+            self.shared.changed().retain(|name, _| !files.contains_key(name));
             self.files().extend(files);
             merge(self);
         });
@@ -133,7 +133,7 @@ impl ActionStorage {
     }
 
     fn later_files(&self) -> MutexGuard<'_, HashMap<Arc<str>, LaterFile>> {
-        (self.later_files.lock()).unwrap_or_else(PoisonError::into_inner)
+        self.later_files.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn stored(&self, rule: &str) -> StoredOrders {

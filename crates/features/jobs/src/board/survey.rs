@@ -124,7 +124,7 @@ impl JobBoard {
         }
         survey.version = version;
         survey.sum_up();
-        (self.faulty).store(survey.faulty.len() as u64, Relaxed);
+        self.faulty.store(survey.faulty.len() as u64, Relaxed);
         survey
     }
 }

@@ -8,7 +8,7 @@ use crate::JobSchedule;
 impl JobRecord {
     /// Returns whether the job is in maintenance at `now`.
     pub fn is_in_maintenance(&self, now: u64) -> bool {
-        (self.maintenance.as_ref()).is_some_and(|period| period.contains(&now))
+        self.maintenance.as_ref().is_some_and(|period| period.contains(&now))
     }
 
     /// Returns whether a run began in maintenance.

@@ -120,7 +120,7 @@ impl ServiceWatch {
         let before = self.watched.take();
         let is_starting = before.as_ref().is_none_or(|before| before.starts_until.is_some());
         let before = before.filter(|known| known.check == check);
-        if (before.as_ref()).is_none_or(|before| before.sends_output != wanted.sends_output) {
+        if before.as_ref().is_none_or(|before| before.sends_output != wanted.sends_output) {
             self.notes.clear_failure();
         }
         let restarts = before.as_ref().map(|before| before.restarts.clone());
@@ -276,7 +276,7 @@ impl ServiceWatch {
     /// Returns whether its restart waits for a start that systemd has begun. A start that hangs is
     /// waited for only once.
     pub fn awaits_start(&self) -> bool {
-        (self.watched.as_ref()).is_some_and(|watched| !watched.restarts.is_repeated())
+        self.watched.as_ref().is_some_and(|watched| !watched.restarts.is_repeated())
     }
 
     /// Notes that the command of its restart has begun.
@@ -325,7 +325,9 @@ impl ServiceWatch {
 
     /// Logs if its check has not ended for too long.
     pub fn log_if_overdue(&mut self, now: Instant, metrics: &Metrics) {
-        let was_alive = (self.watched.as_ref())
+        let was_alive = self
+            .watched
+            .as_ref()
             .is_some_and(|watched| watched.passed.is_some() && watched.failure.is_none());
         if was_alive && !self.is_alive(now) {
             let overdue = CheckResult {
@@ -348,7 +350,8 @@ impl ServiceWatch {
         let before = watched.logged.replace(kind);
         let reason = watched.failure.as_ref().map(|failure| failure.for_monitors("", None));
         let reason = reason.map(|reason| (reason.kind, reason.number));
-        let has_new_reason = (watched.logged_reason)
+        let has_new_reason = watched
+            .logged_reason
             .is_some_and(|(logged, since)| Some(logged) != reason && now >= since + LOG_PAUSE);
         if before == watched.logged && !has_new_reason {
             return;

@@ -65,7 +65,7 @@ impl SimulatedService {
         let begins = self.restart.is_none() && self.watch.due_restart(None, now).is_some();
         if begins {
             let number = *self.restart.insert(clock::unix_millis());
-            (self.watch.notes).add_restart(number, RestartPhase::Started, now);
+            self.watch.notes.add_restart(number, RestartPhase::Started, now);
             self.watch.begin_restart(now);
         }
         begins
@@ -75,7 +75,7 @@ impl SimulatedService {
     pub fn end_restart(&mut self) {
         if let Some(number) = self.restart.take() {
             let now = Instant::now();
-            (self.watch.notes).add_restart(number, RestartPhase::Succeeded, now);
+            self.watch.notes.add_restart(number, RestartPhase::Succeeded, now);
             self.watch.end_restart(now);
         }
     }

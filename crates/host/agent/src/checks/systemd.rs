@@ -52,7 +52,7 @@ impl SystemdCheck {
 pub async fn is_starting(unit: &str) -> bool {
     const STARTING: [&str; 3] = ["start-pre", "start", "start-post"];
     Path::new("/run/systemd/system").exists()
-        && (unit_property(unit, "SubState").await).is_some_and(|state| STARTING.contains(&&*state))
+        && unit_property(unit, "SubState").await.is_some_and(|state| STARTING.contains(&&*state))
 }
 
 /// Returns why `systemctl restart` may fail for a unit whatever its state, if systemd shows a reason.

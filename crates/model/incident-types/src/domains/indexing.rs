@@ -197,7 +197,8 @@ impl Domains {
                     scopes.map(|scope| self.number(scope)).collect()
                 });
                 let labels = fleet.labels_of(target).iter();
-                let domains = (self.of_class[target.class.get()].iter())
+                let domains = self.of_class[target.class.get()]
+                    .iter()
                     .chain(labels.filter_map(|label| self.of_label.get(label)))
                     .chain(of_subnet)
                     .chain(&parent);

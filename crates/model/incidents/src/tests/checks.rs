@@ -21,7 +21,7 @@ fn fail(world: &mut World, most: u32, body: &str) {
         let status = if host % 3 == 0 { 404 } else { most };
         let failure = CheckFailure::new(CheckFailureKind::HttpStatus, status, b"", body.as_bytes());
         let service = "app".into();
-        (world.hosts.checks).insert(host, FailedCheck { service, failure });
+        world.hosts.checks.insert(host, FailedCheck { service, failure });
     }
 }
 

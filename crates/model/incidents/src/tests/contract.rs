@@ -77,7 +77,8 @@ impl History {
             self.checker.resolve_after = self.settings.resolve_after.as_secs();
             let now = self.fleet.now;
             let hosts = &self.fleet.hosts;
-            (self.checker.check(now, hosts, &self.firing))
+            self.checker
+                .check(now, hosts, &self.firing)
                 .map_err(|fault| format!("{fault} at {now}"))?;
             if self.random.random_bool(rate) {
                 self.fleet.disturb(&mut self.random);

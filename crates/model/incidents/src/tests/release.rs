@@ -62,7 +62,9 @@ fn saved_incidents_hide_newer_kinds_and_lose_only_unknown_ones() {
     use IncidentKind::{Certificate, Down, Job, Unwatched};
     let kinds = [Down, Job, Certificate, Unwatched];
     let incidents = kinds.map(|kind| json!(Incident::new(headline(kind))));
-    let open: Vec<_> = (incidents.into_iter().chain([of_later_release()]))
+    let open: Vec<_> = incidents
+        .into_iter()
+        .chain([of_later_release()])
         .map(|incident| json!({"incident": incident, "affected": [], "recovering": []}))
         .collect();
     let saved: SavedIncidents = serde_json::from_value(json!({"open": open})).unwrap();

@@ -131,7 +131,7 @@ impl FleetView for View<'_> {
     fn failed_checks(&self, host: TargetIndex) -> Option<Vec<FailedCheck>> {
         let host = self.hosts.name(host);
         let checks = self.hosts.checks.get(&host).cloned();
-        (self.hosts.faults.contains_key(&host)).then(|| Vec::from_iter(checks))
+        self.hosts.faults.contains_key(&host).then(|| Vec::from_iter(checks))
     }
 
     fn measure(&self, _: IncidentKind, _: &[TargetIndex]) -> Option<crate::Measurement> {

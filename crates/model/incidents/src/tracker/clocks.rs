@@ -149,8 +149,7 @@ impl Clocks {
         });
         let had_only_paged_services =
             state.lacks_only_services() && state.has_only_paged_services();
-        let mut is_changed =
-            (state.services).update(faults.as_deref(), &state.history, step, clock);
+        let mut is_changed = state.services.update(faults.as_deref(), &state.history, step, clock);
         if let Some(symptom) = state.hidden_symptom(&condition, step.time) {
             condition = HostCondition::Symptom(symptom);
         }
@@ -178,7 +177,7 @@ impl Clocks {
         if state.is_over(clock, step.settings.resolve_after) {
             self.all.remove(host);
         }
-        if (self.symptom(host)).is_some_and(|symptom| symptom.kind == IncidentKind::Disputed) {
+        if self.symptom(host).is_some_and(|symptom| symptom.kind == IncidentKind::Disputed) {
             self.disputed.insert(host);
         } else {
             self.disputed.remove(&host);

@@ -144,7 +144,7 @@ impl HeardNotes {
         let joined = join(&self.parts);
         // A new line takes seconds to arrive. The old one stays until then, or it would flicker.
         let has_same_reason = |old: &Arc<CheckFailure>| {
-            (joined.as_ref()).is_none_or(|new| new.reason() == old.reason())
+            joined.as_ref().is_none_or(|new| new.reason() == old.reason())
         };
         let keeps_line = holds
             && self.parts.contains(&None)

@@ -94,7 +94,7 @@ impl Cause {
         let (code, figure) = split(bits);
         let mut service = Some(service);
         let mut service =
-            |is_beating| (service.take()).map_or_else(Arc::default, |find| find(is_beating));
+            |is_beating| service.take().map_or_else(Arc::default, |find| find(is_beating));
         // Only the failure of a probe can be unknown, and this cause is the nearest to it.
         Self::decode(code, figure, &mut service).unwrap_or(Self::PortClosed)
     }

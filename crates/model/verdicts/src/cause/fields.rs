@@ -208,7 +208,7 @@ impl Field for Name {
     }
 
     fn read(facts: &CauseFacts) -> Arc<str> {
-        (facts.names.first()).map_or_else(Arc::default, |name| (**name).into())
+        facts.names.first().map_or_else(Arc::default, |name| (**name).into())
     }
 
     fn is_lost(name: &Arc<str>) -> bool {
@@ -291,7 +291,7 @@ impl Field for Description {
     }
 
     fn read(facts: &CauseFacts) -> Arc<str> {
-        (facts.details.description.as_deref()).map_or_else(Arc::default, Arc::from)
+        facts.details.description.as_deref().map_or_else(Arc::default, Arc::from)
     }
 
     fn is_lost(text: &Arc<str>) -> bool {

@@ -75,8 +75,7 @@ impl CauseFacts {
             ServiceSilent | HostSilent | FailureReported | SessionEnded => String::new(),
             ServicesDead => {
                 let mut others = self.clone();
-                (others.names)
-                    .retain(|name| self.checks.iter().all(|check| check.service != *name));
+                others.names.retain(|name| self.checks.iter().all(|check| check.service != *name));
                 sentence_of_row(&others)
             }
             _ => sentence_of_row(self),
@@ -158,7 +157,7 @@ fn witnesses(hosts: &[Arc<str>]) -> String {
 /// the former, and the form of "send" that fits them.
 fn dead_services(services: &[DeadService], of_silent: fn(&str, &str) -> String) -> String {
     let [silent, failed] = [false, true].map(|has_failed| {
-        let alike = (services.iter()).filter(|service| service.has_failed == has_failed);
+        let alike = services.iter().filter(|service| service.has_failed == has_failed);
         alike.map(|service| service.name.clone()).collect::<Vec<_>>()
     });
     let verb = if silent.len() == 1 { "sends" } else { "send" };

@@ -103,8 +103,7 @@ impl Receivers {
             for link in links.iter().filter(|_| is_flood(now.junk, before.junk)) {
                 let frames = received_frames(link);
                 now.frames.insert(link.index, frames);
-                if (before.frames.get(&link.index)).is_some_and(|&before| is_flood(frames, before))
-                {
+                if before.frames.get(&link.index).is_some_and(|&before| is_flood(frames, before)) {
                     flooded.push(link.index);
                 }
             }
@@ -130,7 +129,9 @@ impl Receivers {
         let consumed = kernel.consumed();
         let (_, before) = std::mem::replace(&mut self.watched, (Instant::now(), consumed));
         let replies = monitor.counters.take_replies();
-        let hooks: Vec<_> = (network.links.iter())
+        let hooks: Vec<_> = network
+            .links
+            .iter()
             .filter_map(|link| Some((link, kernel.attached(link.index)?.receive)))
             .collect();
         let mut watches = std::mem::take(&mut self.watches);
@@ -138,8 +139,8 @@ impl Receivers {
             if hook != Hook::Xdp(Mode::Native) || self.blind.contains(&link.index) {
                 continue;
             }
-            let by_link = (replies.iter())
-                .filter(|&(&arrival, _)| network.served(&[arrival]) == [link.index]);
+            let by_link =
+                replies.iter().filter(|&(&arrival, _)| network.served(&[arrival]) == [link.index]);
             let rate = load.rates.get(&link.index).copied().unwrap_or_default();
             let sample = XdpSample {
                 mtu: link.mtu,
@@ -182,7 +183,7 @@ impl Receivers {
         if link.loopback {
             return Chosen::new(Receive::Socket, EngineReason::Loopback);
         }
-        if (self.only.as_ref()).is_some_and(|only| !only.contains(&link.name)) {
+        if self.only.as_ref().is_some_and(|only| !only.contains(&link.name)) {
             return Chosen {
                 obstacle: Some("`interfaces` does not list it".to_owned()),
                 ..Chosen::new(Receive::Socket, EngineReason::Configured)

@@ -70,7 +70,9 @@ impl FleetHistory {
     pub(super) fn hidden_downtime(&self, snapshot: &Snapshot<'_>) -> HashMap<u32, TimeSet> {
         let fleet = self.numbers.fleet();
         // A group that was deleted or renamed is not down.
-        let mut groups: HashMap<_, _> = (fleet.groups.iter())
+        let mut groups: HashMap<_, _> = fleet
+            .groups
+            .iter()
             .filter(|group| !group.gone && self.departures.contains_key(&*group.name))
             .map(|group| (&*group.name, GroupPeriods::default()))
             .collect();

@@ -117,7 +117,7 @@ impl IncidentReport {
     /// Returns for people why its checks fail, or else why it opened; may be empty.
     pub fn explanation(&self) -> String {
         let cause = self.facts.explanation.as_ref().unwrap_or(&self.cause);
-        (self.check.as_ref()).map_or_else(|| cause.clone(), ToString::to_string)
+        self.check.as_ref().map_or_else(|| cause.clone(), ToString::to_string)
     }
 
     /// Returns whether it is over only because its delay now counts as usual.
@@ -158,7 +158,7 @@ pub fn rfc3339(time: u64) -> String {
 impl From<&Incident> for IncidentReport {
     fn from(incident: &Incident) -> Self {
         let headline = &incident.headline;
-        let path = (headline.scope.path()).filter(|_| headline.pattern != Pattern::Monitors);
+        let path = headline.scope.path().filter(|_| headline.pattern != Pattern::Monitors);
         Self {
             id: headline.id.clone(),
             kind: headline.kind,

@@ -149,8 +149,7 @@ impl MatchedNames {
         let observed = self.observed.clone();
         let rows = observed.table.rows();
         let target = subject.target;
-        let is_rival =
-            |host| (fleet.shared_addresses()).are_rivals(subject.ip, [subject.name, host]);
+        let is_rival = |host| fleet.shared_addresses().are_rivals(subject.ip, [subject.name, host]);
         let learned = self.learned.get(&subject.key).copied();
         if let Some(service) = subject.service {
             let [sender, _] = observed.sessions.row(rows, service).identity();

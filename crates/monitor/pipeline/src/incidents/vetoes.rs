@@ -53,8 +53,7 @@ impl UnsignedVetoes {
                 let monitors = board.monitors_with(evidence, key).iter();
                 monitors.filter(|&monitor| host.voters.contains(monitor)).collect()
             };
-            let Some(state) = (host.veto).overrule(voters_with, last.overruled.contains(&key))
-            else {
+            let Some(state) = host.veto.overrule(voters_with, last.overruled.contains(&key)) else {
                 continue;
             };
             let votes = host.veto.votes();
@@ -98,7 +97,7 @@ fn evidence_of(
     let evidence = [
         (answers && !is_signed).then_some(Evidence::Unsigned),
         probe_fails.then_some(Evidence::ProbeFails),
-        (host.is_behind_dead_parent).then_some(Evidence::BehindDeadParent),
+        host.is_behind_dead_parent.then_some(Evidence::BehindDeadParent),
     ];
     evidence.into_iter().flatten()
 }

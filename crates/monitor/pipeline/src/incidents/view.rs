@@ -100,7 +100,7 @@ impl<'a> LiveView<'a> {
         self.changed = finder.find(&self.overview, [&self.flapping, &self.disputed], &others);
         finder.find_again(&excused);
         // No change of a verdict reports that a ping has confirmed it.
-        let mut outdated = (self.changed.clone()).unwrap_or_else(|| self.overview.not_up());
+        let mut outdated = self.changed.clone().unwrap_or_else(|| self.overview.not_up());
         outdated.retain(|&host| self.has_outdated_verdict(host));
         finder.find_again(&outdated);
     }
@@ -142,14 +142,14 @@ impl<'a> LiveView<'a> {
         let target = self.overview.reading(host)?.index;
         let services = self.overview.own.fleet.services_of(target);
         let services = services.map(|(service, _)| service);
-        (self.obstacles).failed_link(&self.live.observed, target, services)
+        self.obstacles.failed_link(&self.live.observed, target, services)
     }
 
     /// Returns whether a failed link hides a host's heartbeats, but not its pings. Such a host never
     /// becomes unknown itself.
     fn has_lost_only_beats(&self, host: TargetIndex) -> bool {
         let of_pings =
-            |target| (self.obstacles).failed_link(&self.live.observed, target, iter::empty());
+            |target| self.obstacles.failed_link(&self.live.observed, target, iter::empty());
         let reading = self.overview.reading(host);
         reading.is_some_and(|reading| of_pings(reading.index).is_none())
             && self.failed_link(host).is_some()
@@ -283,13 +283,14 @@ impl FleetView for LiveView<'_> {
 
     fn has_ever_answered(&self, host: TargetIndex) -> bool {
         let is_up = self.overview.verdict(host).state().is_up();
-        is_up || (self.overview.reading(host)).is_some_and(|reading| reading.pongs() > 0)
+        is_up || self.overview.reading(host).is_some_and(|reading| reading.pongs() > 0)
     }
 
     fn is_unannounced_elsewhere(&self, host: TargetIndex) -> bool {
         let fleet = &self.overview.fleet;
         let board = &self.live.incidents;
-        (fleet.target(host))
+        fleet
+            .target(host)
             .is_some_and(|target| board.is_unannounced_elsewhere(fleet.key_of(target)))
     }
 

@@ -116,7 +116,7 @@ impl Run {
         let index = ServiceIndex(service);
         let beat = Message { boot: 5, ..Message::beat(service.into(), 7, seq, 9, at.0) };
         live.observed.sessions.row(live.observed.table.rows(), index).open_session(&beat, at.0);
-        (live.observed.sessions).remember(index, 9, &SessionDetails::default().into());
+        live.observed.sessions.remember(index, 9, &SessionDetails::default().into());
     }
 
     fn counts(&self, target: u32) -> TargetCounts {

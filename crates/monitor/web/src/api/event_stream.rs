@@ -70,7 +70,7 @@ impl EventFilter {
                     hosts == wanted
                         || target == Some(wanted)
                         || names("target", wanted)
-                        || (group.zip(target)).is_some_and(|names| is_among(meant, names))
+                        || group.zip(target).is_some_and(|names| is_among(meant, names))
                 });
         }
         let is_state = |states: &StateList| event.to.is_some_and(|to| states.contains(to));
@@ -91,7 +91,7 @@ impl EventFilter {
 }
 
 fn is_among(targets: &[TargetId], (group, target): (&str, &str)) -> bool {
-    (targets.iter()).any(|id| *id.group == *group && *id.target == *target)
+    targets.iter().any(|id| *id.group == *group && *id.target == *target)
 }
 
 /// Sends new events as they happen

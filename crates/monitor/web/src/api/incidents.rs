@@ -334,7 +334,10 @@ async fn get_incident(
     Ok(answer(&IncidentDetail {
         first_step: is_lasting.then(|| first_step::choose(&incident, parent.as_ref(), shown)),
         report: live.incident_report(&incident),
-        actions: (live.extensions.all().iter())
+        actions: live
+            .extensions
+            .all()
+            .iter()
             .flat_map(|one| one.timeline(&incident, &live.incidents, &overview.fleet))
             .collect(),
         members,

@@ -256,7 +256,7 @@ fn covered_by(window: &MaintenanceWindow, live: &Live, fleet: &Fleet) -> Option<
         None => &heartprobe_fleet::matchers::LabelMatchers::of_labels(&window.labels).ok()?,
     };
     let extensions = live.extensions.all();
-    let names = (extensions.iter()).find_map(|extension| extension.select(selector, fleet))?;
+    let names = extensions.iter().find_map(|extension| extension.select(selector, fleet))?;
     (!names.is_empty()).then(|| first_names(&names))
 }
 

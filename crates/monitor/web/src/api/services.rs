@@ -119,8 +119,7 @@ async fn list_services(
         let id = fleet.id_of(target);
         let report = ServiceReport::of(&overview, number)?;
         let mut actions = effects_on(&overview, fleet.find(&id)?);
-        actions
-            .retain(|effect| (effect.service.as_ref()).is_none_or(|name| *name == report.service));
+        actions.retain(|effect| effect.service.as_ref().is_none_or(|name| *name == report.service));
         Some(HostedService { id, report, actions })
     });
     Ok(answer(&ServicePage {

@@ -353,7 +353,8 @@ impl TargetSummary {
             paging: overview
                 .in_whole(reading.index)
                 .and_then(|index| PagingReport::of(overview, index)),
-            actions: (overview.in_whole(reading.index))
+            actions: overview
+                .in_whole(reading.index)
                 .map_or_else(Vec::new, |index| effects_on(overview, index)),
             flapping: reading.is_flapping(),
             lossy: reading.is_lossy(),

@@ -95,7 +95,7 @@ impl Witnesses {
     /// Notes at `now` that a target answered ping `seq`.
     pub(crate) fn answer(&mut self, target: TargetIndex, seq: u32, now: Moment) {
         if self.may_be_missed.contains(target)
-            && (self.missed.get_mut(&target)).is_none_or(|known| known.answer(seq, now))
+            && self.missed.get_mut(&target).is_none_or(|known| known.answer(seq, now))
         {
             self.may_be_missed.remove(target);
             self.missed.remove(&target);

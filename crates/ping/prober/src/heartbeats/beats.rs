@@ -56,7 +56,7 @@ impl Heartbeats {
                 Ok(number) => Some(number),
                 Err(fate) => return (fate, self.answer(beat, fate, None)),
             },
-            None => (self.owners).find(beat.message(), source, arrival.at, services),
+            None => self.owners.find(beat.message(), source, arrival.at, services),
         };
         if let Some(number) = number {
             // The batch's prefetch misses the services that are found by their address.

@@ -47,7 +47,7 @@ impl Heartbeats {
         sessions: &Sessions,
         now: Moment,
     ) -> Option<HeardBeat> {
-        let number = (self.owners).find_for_peer(told.identity, self.known.view(rows, sessions))?;
+        let number = self.owners.find_for_peer(told.identity, self.known.view(rows, sessions))?;
         let own = self.newest_beat(number, rows, sessions, now);
         if own.is_some_and(|newest| newest.has_failed) == told.has_failed {
             return None;

@@ -277,7 +277,7 @@ fn silence(
     let link_works_from = counts_after(links_work_since);
     if link_works_from < counts_from {
         let rhythm = known.rhythm(newest);
-        let counted = (context.interruptions).silence(rhythm, port, link_works_from, now);
+        let counted = context.interruptions.silence(rhythm, port, link_works_from, now);
         if counted > 0 {
             counts_from = counts_from.min(now.saturating_sub(counted));
         }

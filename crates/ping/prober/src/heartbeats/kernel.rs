@@ -19,7 +19,7 @@ impl Heartbeats {
         let check = &table.hosts()[index];
         table.clocks()[index].set_beat_source(known.required_source().map(Into::into));
         check.set_beat_key(sessions.key(service).get().map(KeyId::get));
-        let source = (self.known.view(table.rows(), sessions)).certain_source(service);
+        let source = self.known.view(table.rows(), sessions).certain_source(service);
         let needs_sockets = self.hosts.need_sockets.contains(known.target);
         let may_ack = known.wants_acks && !needs_sockets && source.is_some();
         check.set_ack_permit(may_ack.then(|| known.ack_permit(row)));

@@ -28,7 +28,7 @@ impl Heartbeats {
             })?
         } else {
             let beat = Message { sent: identity[1], ..*message };
-            (self.owners).find(&beat, source, at, self.known.view(rows, sessions))?
+            self.owners.find(&beat, source, at, self.known.view(rows, sessions))?
         };
         let is_admitted = self.get(service)?.admits(source) || sessions.relays.contain(source);
         is_admitted.then_some(Report::Note { service, message: *message, at })

@@ -62,7 +62,7 @@ impl BeatOwners {
 
     /// Returns whether a host with this identity and address belongs to another monitor's shard.
     pub(super) fn is_elsewhere(&self, host: u64, source: IpAddr) -> bool {
-        (self.part.as_ref()).is_some_and(|part| part.is_elsewhere(host, source))
+        self.part.as_ref().is_some_and(|part| part.is_elsewhere(host, source))
     }
 
     /// Loads the index for these identities into the CPU's cache, and returns their likely services.
@@ -115,7 +115,8 @@ impl BeatOwners {
     ) -> impl Iterator<Item = ServiceIndex> {
         let candidates = self.addresses.get(address_key(ip, service), u32::MAX);
         candidates.filter(move |&number| {
-            (services.get(number))
+            services
+                .get(number)
                 .is_some_and(|known| (known.address, known.name[1]) == (Some(ip), service))
         })
     }
@@ -273,7 +274,7 @@ impl BeatOwners {
         let indexes =
             [("name", &self.names.0), ("alias", &self.aliases.0), ("address", &self.addresses)];
         indexes.into_iter().flat_map(|(name, index)| {
-            (index.iter()).map(move |(service, hash)| (name, hash, service))
+            index.iter().map(move |(service, hash)| (name, hash, service))
         })
     }
 }

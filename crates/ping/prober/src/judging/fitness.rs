@@ -145,7 +145,7 @@ impl Fitness {
             let interface = outages.interface(index, &HostPath::default());
             interface.is_some_and(|interface| !interface.works || interface.is_lossy)
         });
-        (context.observed.excused).add(std::mem::take(&mut self.excused));
+        context.observed.excused.add(std::mem::take(&mut self.excused));
         // A side link hides only the hosts behind it, and the old uplink after a failover hides none.
         if all_work && needed.is_empty() {
             self.is_mostly_blind = false;

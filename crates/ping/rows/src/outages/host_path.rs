@@ -92,7 +92,7 @@ impl LinkHistory {
     pub(crate) fn path(&self, target: TargetIndex) -> HostPath {
         let entry = &self.0[target];
         HostPath {
-            former: (entry.former.each_ref()).map(|index| InterfaceIndex(index.load(Relaxed))),
+            former: entry.former.each_ref().map(|index| InterfaceIndex(index.load(Relaxed))),
             rerouted: load(&entry.rerouted),
             heard: load(&entry.answered),
             ..HostPath::default()

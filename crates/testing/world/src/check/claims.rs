@@ -31,7 +31,7 @@ impl Reason {
                 text.contains(&format!("{program} exited with {status}"))
             })
         });
-        (exit.map(Self::Exit)).or(text.contains("timed out after").then_some(Self::Timeout))
+        exit.map(Self::Exit).or(text.contains("timed out after").then_some(Self::Timeout))
     }
 }
 
@@ -136,6 +136,6 @@ impl Notice {
             "twice" => Some(2),
             times => first_number(times),
         };
-        (times.zip(first_number(hosts))).unwrap_or_else(|| panic!("no counts in {rest:?}"))
+        times.zip(first_number(hosts)).unwrap_or_else(|| panic!("no counts in {rest:?}"))
     }
 }

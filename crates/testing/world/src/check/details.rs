@@ -27,7 +27,8 @@ pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>], record: &Record) -> Vec<Vi
     for alert in outages.filter(|alert| !alert.is_about_a_group()) {
         for &message in alert.starts.iter().chain(&alert.end) {
             let details = Details::new(truth, record, alert, message);
-            let wrong = (details.wrong_service())
+            let wrong = details
+                .wrong_service()
                 .or_else(|| details.wrong_reason())
                 .or_else(|| details.wrong_count())
                 .or_else(|| details.wrong_drain())
@@ -51,7 +52,7 @@ pub fn restarts(record: &Record, by: Restarter) -> Vec<(Seconds, Set)> {
             return of_service.map(|run| (run.at, 1 << run.host)).collect();
         }
     };
-    let starts = (orders.iter()).filter(|order| order.is_start() && order.body.incident.is_none());
+    let starts = orders.iter().filter(|order| order.is_start() && order.body.incident.is_none());
     starts.map(|order| (order.received, with_label("target", &order.body.target))).collect()
 }
 

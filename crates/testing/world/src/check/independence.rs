@@ -68,7 +68,7 @@ impl Comparison {
             others => others & services == 0,
         };
         let alerts = alerts::collect(scenario, &record.messages);
-        let open = (alerts.iter()).filter(|alert| alert.is_page() && alert.is_open(start));
+        let open = alerts.iter().filter(|alert| alert.is_page() && alert.is_open(start));
         let paged = open.fold(0, |all, alert| all | alert.hosts);
         // A death that ends the service on its last hosts is an emergency, whatever else it is.
         let deaths = alone.hosts_with(Fault::PowerOff) | alone.hosts_with(Fault::Shutdown);
@@ -148,7 +148,7 @@ impl Comparison {
     /// that races with the page.
     fn report_same_actions(&self, pages: [&Alert<'_>; 2], records: [&Record; 2]) -> bool {
         let is_near =
-            |time: Seconds| (pages.iter()).any(|page| page.written.abs_diff(time) <= JITTER);
+            |time: Seconds| pages.iter().any(|page| page.written.abs_diff(time) <= JITTER);
         let [one, other] = pages.map(|page| page.notice);
         let mut restarters = Restarter::all().filter(|by| by.service().is_some());
         let same_restarts = restarters.all(|by| {

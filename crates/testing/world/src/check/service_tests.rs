@@ -45,7 +45,7 @@ fn changed(record: &Record, change: impl FnOnce(&mut Record)) -> Record {
 fn assert_breaks(scenario: &Scenario, record: &Record, promise: Promise, text: &str) {
     let found = all(scenario, record);
     assert!(
-        (found.iter()).any(|found| found.promise == promise && found.text.contains(text)),
+        found.iter().any(|found| found.promise == promise && found.text.contains(text)),
         "no {promise:?} with {text:?} in {found:#?}"
     );
 }

@@ -8,8 +8,7 @@ fn checker_notices_each_broken_promise() {
     let scenario = "resolve_after=00:30\n00:40 power-off web-1 for=02:00".parse().unwrap();
     let mut record = play(&scenario);
     // Some cases leave out the restart, so no message may report it.
-    for notice in (record.messages.iter_mut()).filter_map(|message| message.body.incident.as_mut())
-    {
+    for notice in record.messages.iter_mut().filter_map(|message| message.body.incident.as_mut()) {
         notice.tried = None;
     }
     let broken = |messages: &[&Message]| -> Vec<_> {

@@ -82,7 +82,7 @@ impl CommandWatch {
                 .then(|| (subject, matching(view, reading, *is_covered)))
         });
         let mut candidates: Candidates = candidates.collect();
-        let lingering = (unmatched.into_iter()).filter_map(|subject| {
+        let lingering = unmatched.into_iter().filter_map(|subject| {
             Some((subject.clone(), lingering(view, subject, self.awaited.get(subject))?))
         });
         let lingering: Candidates = lingering.collect();
@@ -93,7 +93,7 @@ impl CommandWatch {
         let groups = &view.coverage.groups;
         if matches!(rule.action, Action::Command(_)) {
             let active = selection.active();
-            (self.absences).hold((rule, orders), active, &mut candidates, overview, now);
+            self.absences.hold((rule, orders), active, &mut candidates, overview, now);
             selection.outlasts_shrinking = true;
         }
         selection.follow_flapping(|subject| {

@@ -92,7 +92,9 @@ impl Journal {
         rule.dry_run
             && rule.trigger != Trigger::Verdicts
             && rule.action.webhook().is_some()
-            && (self.shared.get(&rule.name, orders.newest.subject()))
+            && self
+                .shared
+                .get(&rule.name, orders.newest.subject())
                 .is_none_or(|known| known.accepted_by != Some(ReceiverId::DRY_RUN))
     }
 

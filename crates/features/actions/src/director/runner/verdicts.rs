@@ -174,7 +174,7 @@ impl VerdictWatch {
             return None;
         }
         if matches!(self.decider, Decider::Balancer(_)) {
-            let out = (self.active().iter()).filter(|subject| !self.is_listed(rule, subject));
+            let out = self.active().iter().filter(|subject| !self.is_listed(rule, subject));
             self.record_drained(rule, overview, out.cloned().collect());
         }
         let held_back = decision.held_back.iter();

@@ -189,7 +189,7 @@ impl<'a> RuleView<'a> {
         self.windows.iter().any(|window| {
             window.service() == Some(&service.name)
                 && overview.service_verdict(index).state() == State::Dead
-                && (fleet.host_of(service)).is_some_and(|host| window.lists(fleet.key_of(host)))
+                && fleet.host_of(service).is_some_and(|host| window.lists(fleet.key_of(host)))
         })
     }
 }

@@ -79,7 +79,7 @@ impl LastLine {
     pub fn text(&self) -> String {
         let Lines { complete, current } = &*self.lines();
         let line = if has_text(current) { current } else { complete };
-        (CheckFailure::new(CheckFailureKind::Other, 0, &[], line).output).into()
+        CheckFailure::new(CheckFailureKind::Other, 0, &[], line).output.into()
     }
 }
 

@@ -29,7 +29,7 @@ fn words_of_0_8_0(facts: &CauseFacts) -> String {
 pub fn read_cause(cause: &str) -> CauseFacts {
     let ends = cause.match_indices(" (").map(|(end, _)| end);
     let mut read =
-        (ends.chain([cause.len()])).map(|end| complete(CauseFacts::default(), &cause[..end]));
+        ends.chain([cause.len()]).map(|end| complete(CauseFacts::default(), &cause[..end]));
     let known = read.find(|facts| facts.kind != CauseKind::Other && facts.details.text.is_none());
     known.unwrap_or_else(|| CauseFacts::of_text(cause))
 }

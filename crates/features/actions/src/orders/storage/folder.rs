@@ -170,7 +170,7 @@ fn finished_orders_stay_in_the_main_file_until_the_second_one_has_them() {
     fs::write(&main, "finished").unwrap();
     fs::create_dir(&later).unwrap();
     let moved = [("page", Vec::new()), ("page.later", b"finished".to_vec())];
-    (state.changed()).extend(moved.map(|(name, content)| (name.into(), content)));
+    state.changed().extend(moved.map(|(name, content)| (name.into(), content)));
     state.write_changed(folder).unwrap_err();
     assert!(main.exists());
     fs::remove_dir(&later).unwrap();

@@ -50,8 +50,7 @@ impl LaterFile {
         let is_unchanged = recent.len() <= MAX_RECENT
             && recent.iter().all(is_readable)
             && (!finished.is_empty() || self.finished.is_empty())
-            && (self.unfinished.as_ref())
-                .is_some_and(|known| known.iter().eq(newer.iter().copied()));
+            && self.unfinished.as_ref().is_some_and(|known| known.iter().eq(newer.iter().copied()));
         if is_unchanged {
             main.extend(recent);
             return (encode_main(&main), None);

@@ -154,7 +154,7 @@ impl TrackedHosts {
     }
 
     fn touch(&mut self, host: u32) {
-        (self.verdicts.changed.iter_mut()).for_each(|changed| changed.push(TargetIndex(host)));
+        self.verdicts.changed.iter_mut().for_each(|changed| changed.push(TargetIndex(host)));
     }
 
     pub fn set(
@@ -221,8 +221,7 @@ impl TrackedHosts {
             self.verdicts.changed = Some(Vec::new());
             let after = (self.time - self.began) / 1_000;
             let opened = changes.opened.iter();
-            (self.pages)
-                .extend(opened.map(|page| (after, page.headline.rule, page.summary.clone())));
+            self.pages.extend(opened.map(|page| (after, page.headline.rule, page.summary.clone())));
         }
     }
 }

@@ -125,7 +125,7 @@ impl HostState {
     pub(super) fn is_over(&self, clock: Clock, resolve_after: Duration) -> bool {
         self.condition == HostCondition::Well
             && self.services.are_over(clock, resolve_after)
-            && !(self.history.downtime).counts_at(clock, resolve_after + MEMORY)
+            && !self.history.downtime.counts_at(clock, resolve_after + MEMORY)
     }
 
     pub(super) fn update(
@@ -165,7 +165,7 @@ impl HostState {
                 (last.kind, &last.service) == (current.kind, &current.service)
             })
         };
-        self.symptom = (self.symptom.take().filter(is_same)).or_else(|| symptom.cloned());
+        self.symptom = self.symptom.take().filter(is_same).or_else(|| symptom.cloned());
         if symptom.is_none_or(|symptom| !symptom.kind.is_silence()) {
             if self.history.silence.since().is_some() && !self.history.allowance.is_zero() {
                 self.settled = clock + MAX_VERDICT_WAIT;
@@ -193,7 +193,7 @@ impl HostState {
             missed = missed.min(MAX_GATHER);
         }
         let failed = *self.failed.get_or_insert(verdict.saturating_sub(missed));
-        (self.history.downtime).begin(verdict, failed, step.settings.resolve_after);
+        self.history.downtime.begin(verdict, failed, step.settings.resolve_after);
         if outage.kind.is_silence() {
             self.history.silence.begin(
                 verdict,

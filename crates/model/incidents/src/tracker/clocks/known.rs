@@ -54,7 +54,7 @@ impl<'a> KnownHosts<'a> {
         let owner = self.inventory.settings.owner_label.as_ref().zip(self.fleet.target(host));
         let owner = owner.and_then(|(name, target)| self.fleet.label_of(target, name));
         Audience {
-            severity: (self.inventory.settings).severity(
+            severity: self.inventory.settings.severity(
                 self.fleet,
                 host,
                 kind,

@@ -170,7 +170,8 @@ impl Census {
             let traits = Some((target.class, target.labels));
             if std::mem::replace(&mut previous, traits) != traits {
                 let key = (target.class, fleet.zone_of(target, topology));
-                cohort = *(by_zone.entry(key))
+                cohort = *by_zone
+                    .entry(key)
                     .or_insert_with_key(|(_, zone)| self.cohort(fleet, target, zone));
             }
             self.cohort_of[host.get()] = cohort as u32;
@@ -282,7 +283,7 @@ impl Census {
     }
 
     fn set_entry(&mut self, host: TargetIndex, entry: CensusEntry) {
-        let Some(current) = (self.entries.get_mut(host.get())).filter(|current| **current != entry)
+        let Some(current) = self.entries.get_mut(host.get()).filter(|current| **current != entry)
         else {
             return;
         };

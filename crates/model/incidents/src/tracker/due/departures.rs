@@ -24,7 +24,7 @@ pub fn records_of(
 ) -> impl Iterator<Item = (u64, HostRecord)> {
     let fleet = known.fleet;
     let mut room = MAX_REMOVED;
-    let groups: Vec<_> = (fleet.groups.iter().map(|group| Group::key(&group.name))).collect();
+    let groups: Vec<_> = fleet.groups.iter().map(|group| Group::key(&group.name)).collect();
     let departure = move |host| {
         let target = fleet.target(host)?;
         let state = known.clocks.get(host);

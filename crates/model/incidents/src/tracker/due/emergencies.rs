@@ -60,7 +60,7 @@ pub fn largest(facts: &Facts<'_>) -> Option<DueDomain> {
             domain.is_part
                 && domain.removed == 0
                 && domain.listed() < census[wider].listed()
-                && (hosts.iter()).all(|&host| wider_zone(facts, host, &spreading) == Some(wider))
+                && hosts.iter().all(|&host| wider_zone(facts, host, &spreading) == Some(wider))
         }) else {
             return Some(DueDomain { rule: Rule::Half, domain: number, hosts });
         };

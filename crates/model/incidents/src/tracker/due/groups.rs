@@ -168,7 +168,9 @@ impl Groups {
         let is_unclear = |&domain: &DomainIndex| {
             census[domain].count(&[Standing::Up]) == 0
                 && census[domain].tally.with_dead_services() > 0
-                && (self.memories.get(&*self.all[domain].name))
+                && self
+                    .memories
+                    .get(&*self.all[domain].name)
                     .is_some_and(|memory| !memory.lost_services.is_empty())
         };
         let mut unclear: HashSet<_> = groups.iter().copied().filter(is_unclear).collect();
@@ -369,7 +371,8 @@ impl Groups {
                 let services = known.clocks.get(host).map(|state| &state.services);
                 for (_, service) in known.fleet.services_of(host) {
                     if !memory.lost_services.contains(&*service.name)
-                        && (services.and_then(|services| services.get(&service.name)))
+                        && services
+                            .and_then(|services| services.get(&service.name))
                             .is_none_or(|clock| !clock.is_dead() && !clock.is_known_dead())
                     {
                         memory.lost_services.insert(service.name.to_string());

@@ -22,7 +22,7 @@ pub struct Restarts {
 
 impl Restarts {
     pub fn expect(&mut self, fleet: &Fleet, host: TargetIndex, clock: Clock) {
-        (self.expected).extend(fleet.target(host).map(|target| (fleet.key_of(target), clock)));
+        self.expected.extend(fleet.target(host).map(|target| (fleet.key_of(target), clock)));
     }
 
     pub fn note_up(&mut self, fleet: &Fleet, host: TargetIndex, clock: Clock) {

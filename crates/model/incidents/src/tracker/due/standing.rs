@@ -124,7 +124,7 @@ pub fn entry(known: KnownHosts<'_>, host: TargetIndex, standing: Standing) -> Ce
         standing,
         is_by_service: matches!(standing, Gathering | Unannounced | Announced | Elastic)
             && known.fleet.services_of(host).next().is_some()
-            && (known.clocks.get(host)).is_some_and(HostState::lacks_only_services),
+            && known.clocks.get(host).is_some_and(HostState::lacks_only_services),
     }
 }
 

@@ -266,7 +266,7 @@ impl Waiting {
             IncidentKind::Down => {
                 let critical = class.time_to_miss(class.policy.critical_after.into());
                 let warning = class.time_to_miss(class.policy.dead_after);
-                (class.interval).saturating_sub(warning.saturating_sub(critical)) * 4 / 5
+                class.interval.saturating_sub(warning.saturating_sub(critical)) * 4 / 5
             }
             // Another monitor may see that zones are cut apart, and needs time to say so.
             IncidentKind::Disputed => class.interval.min(MAX_GATHER) * 2 + MAX_GATHER * 2,

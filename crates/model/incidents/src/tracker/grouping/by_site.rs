@@ -34,7 +34,7 @@ pub fn narrow(
         return vec![finding];
     }
     let (shared, strays): (Vec<_>, Vec<_>) =
-        (parts.into_values()).partition(|hosts| hosts.len() >= MIN_SHARED_HOSTS as usize);
+        parts.into_values().partition(|hosts| hosts.len() >= MIN_SHARED_HOSTS as usize);
     let strays = strays.concat();
     if shared.len() > MAX_SEPARATE_SITES
         || strays.len() > MAX_SEPARATE_SITES.min(finding.hosts.len() / 3)

@@ -30,7 +30,7 @@ pub fn shared(facts: &Facts<'_>, topic: &Topic) -> (Vec<Decision>, Vec<TargetInd
         |&host: &TargetIndex| !facts.deadlines.is_in_backoff(facts.known, host, facts.now);
     let is_recent = |host: &&TargetIndex| {
         let window = interval_of(facts.fleet, **host) * OUTAGE_INTERVALS;
-        (facts.waiting.waits_since(**host)).is_none_or(|since| facts.now <= since + window)
+        facts.waiting.waits_since(**host).is_none_or(|since| facts.now <= since + window)
     };
     let rule = |finding: &FailedScope| {
         let hosts = &finding.hosts;
@@ -87,7 +87,7 @@ fn can_await_verdicts(facts: &Facts<'_>, host: TargetIndex) -> bool {
     else {
         return false;
     };
-    let overdue = (facts.clocks.get(host)).and_then(|state| state.overdue(class));
+    let overdue = facts.clocks.get(host).and_then(|state| state.overdue(class));
     facts.now < since + (class.interval * 11 / 10).min(MAX_VERDICT_WAIT)
         && overdue.is_none_or(|overdue| facts.now < overdue)
 }
@@ -108,7 +108,10 @@ fn simultaneous(facts: &Facts<'_>, first: TargetIndex, hosts: &[TargetIndex]) ->
     let since = facts.waiting.waits_since(first);
     let window = 2 * interval_of(facts.fleet, first);
     let is_near = |&host: &TargetIndex| {
-        (facts.waiting.waits_since(host).zip(since))
+        facts
+            .waiting
+            .waits_since(host)
+            .zip(since)
             .is_none_or(|(host_since, since)| host_since.abs_diff(since) <= window)
     };
     hosts.iter().copied().filter(is_near).collect()

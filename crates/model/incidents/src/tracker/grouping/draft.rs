@@ -238,7 +238,7 @@ fn cause(
         }
         _ if topic.kind == IncidentKind::Down
             && !is_overdue
-            && (hosts.iter()).all(|&host| facts.clocks.history(host).is_new()) =>
+            && hosts.iter().all(|&host| facts.clocks.history(host).is_new()) =>
         {
             Opening::NeverAnswered(
                 (hosts.len() <= MAX_NAMES).then(|| names(facts, decision, naming)),

@@ -222,7 +222,8 @@ pub fn late_parents(facts: &Facts<'_>, hosts: &[TargetIndex]) -> Vec<Decision> {
 fn has_emergency_behind(facts: &Facts<'_>, parent: TargetIndex) -> bool {
     let domains = facts.domains();
     let census = facts.census;
-    (domains.as_parent(parent))
+    domains
+        .as_parent(parent)
         .and_then(|domain| census.find(&domains.all[domain].scope))
         .is_some_and(|domain| census[domain].is_emergency_with(&[Standing::Gathering]))
 }

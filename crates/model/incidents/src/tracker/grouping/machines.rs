@@ -34,7 +34,7 @@ pub fn split(fleet: &Fleet, topic: &Topic, hosts: &[TargetIndex]) -> Vec<Vec<Tar
 }
 
 pub fn is_one(fleet: &Fleet, topic: &Topic, hosts: &[TargetIndex]) -> bool {
-    (hosts.windows(2)).all(|pair| key(fleet, topic, pair[0]) == key(fleet, topic, pair[1]))
+    hosts.windows(2).all(|pair| key(fleet, topic, pair[0]) == key(fleet, topic, pair[1]))
 }
 
 /// Returns the same target of a machine on all monitors.

@@ -62,7 +62,7 @@ pub fn find(
             explained.retain(|&host| {
                 !census.entry(host).is_by_service
                     || !services.is_empty()
-                        && (facts.clocks.get(host)).is_some_and(|state| state.is_out_for(&services))
+                        && facts.clocks.get(host).is_some_and(|state| state.is_out_for(&services))
             });
         }
     } else {
@@ -171,7 +171,7 @@ pub fn within(facts: &Facts<'_>, headline: &Headline, hosts: &[TargetIndex]) -> 
 pub fn removed_in(facts: &Facts<'_>, scope: &IncidentScope) -> Vec<(u64, RemovedHost)> {
     let is_within = |host: &RemovedHost| match scope {
         IncidentScope::Labels(labels) => {
-            (labels.iter()).all(|(name, value)| host.labels.get(name) == Some(value))
+            labels.iter().all(|(name, value)| host.labels.get(name) == Some(value))
         }
         _ => scope.is_unbounded() || host.domains.contains(scope),
     };

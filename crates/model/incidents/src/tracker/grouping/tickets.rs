@@ -31,7 +31,7 @@ pub fn never_answered(facts: &Facts<'_>, mut stale: Vec<TargetIndex>) -> Vec<Dec
     }
     let mut written = stale.clone();
     written.retain(|&host| {
-        (facts.fleet.target(host)).is_some_and(|target| target.origin == Origin::Configured)
+        facts.fleet.target(host).is_some_and(|target| target.origin == Origin::Configured)
     });
     let decide = |scope, hosts| Decision::new(Rule::NeverAnswered, &Topic::DOWN, scope, hosts);
     let mut typos = machines::split(facts.fleet, &Topic::DOWN, &written);

@@ -76,7 +76,7 @@ fn of_member(
 
 fn read(step: &Step<'_>, open: &mut OpenIncident, clocks: &Clocks, clock: Clock, watching: Clock) {
     let sample = open.affected().step_by(open.members.len() / SAMPLE + 1);
-    let found: Vec<_> = (sample.filter_map(|host| of_member(step, open, clocks, host))).collect();
+    let found: Vec<_> = sample.filter_map(|host| of_member(step, open, clocks, host)).collect();
     let has_dead = !found.is_empty();
     let without_reason = found.iter().filter(|checks| checks.is_empty()).count();
     let check = most_common(found.concat(), without_reason);
@@ -106,7 +106,8 @@ fn is_alike(one: &FailedCheck, other: &FailedCheck) -> bool {
 /// them differently.
 fn most_common(mut checks: Vec<FailedCheck>, without_reason: usize) -> Option<FailedCheck> {
     checks.sort_unstable();
-    let alike = (checks.chunk_by(is_alike))
+    let alike = checks
+        .chunk_by(is_alike)
         .filter(|alike| alike.len() >= without_reason)
         .min_by_key(|alike| Reverse(alike.len()))?;
     let equal = alike.chunk_by(FailedCheck::eq);

@@ -27,7 +27,7 @@ pub fn measure(step: &Step<'_>, open: &mut OpenIncident) {
     if members.is_empty() {
         // Sites that wait for their next incident still suffer.
         let is_waiting =
-            (open.hosts()).any(|(_, member)| member.is_affected && member.claim.is_leaving());
+            open.hosts().any(|(_, member)| member.is_affected && member.claim.is_leaving());
         if open.recovered.is_some() && !is_waiting && !open.incident.worst_sites.is_empty() {
             open.edit().worst_sites.clear();
             open.edit().worst_site.clear();

@@ -221,8 +221,7 @@ impl<'b> Intake<'_, 'b> {
             let is_recent = |last: Clock| clock.saturating_sub(last) <= WAVE;
             !open.wave.is_absorbed && open.wave.last_arrival.is_some_and(is_recent)
         };
-        let live =
-            (self.ledger.open.iter()).rposition(|open| fits(open.headline()) && is_live(open));
+        let live = self.ledger.open.iter().rposition(|open| fits(open.headline()) && is_live(open));
         if let Some(at) = self.ledger.adopt(fits).or(live) {
             findings.extend(self.absorbed_by(at));
             return self.join(at, &findings);

@@ -169,7 +169,7 @@ fn mark_leaving(
 /// Sets the claim on these hosts, and returns them.
 fn set_claims(open: &mut OpenIncident, hosts: Vec<TargetIndex>, claim: Claim) -> Vec<TargetIndex> {
     for &host in &hosts {
-        (open.members.entry(MemberId::Host(host))).and_modify(|member| member.claim = claim);
+        open.members.entry(MemberId::Host(host)).and_modify(|member| member.claim = claim);
     }
     hosts
 }
@@ -345,7 +345,9 @@ fn note_trace(step: &Step<'_>, open: &mut OpenIncident, clock: Clock) {
         && open.headline().kind == IncidentKind::Down
         && open.incident.evidence.path.is_none()
     {
-        let path = (open.affected().take(MAX_TRACED))
+        let path = open
+            .affected()
+            .take(MAX_TRACED)
             .find_map(|host| Some(step.view.cause(host)?.path_end()?.to_string()));
         if path.is_some() {
             open.edit().evidence.path = path;

@@ -63,7 +63,7 @@ pub fn of_host(
         current
             if kind == IncidentKind::Down
                 && current.is_of_services()
-                && (known.clocks.get(host)).is_some_and(HostState::has_only_paged_services) =>
+                && known.clocks.get(host).is_some_and(HostState::has_only_paged_services) =>
         {
             Status::Well
         }

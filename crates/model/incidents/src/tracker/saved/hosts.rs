@@ -69,7 +69,7 @@ fn history_of_silence(silence: Downtime) -> History {
 impl SavedRecords {
     fn iter(&self) -> impl Iterator<Item = (u64, HostRecord)> {
         let fleet = &*self.fleet;
-        let groups: Vec<_> = (fleet.groups.iter().map(|group| Group::key(&group.name))).collect();
+        let groups: Vec<_> = fleet.groups.iter().map(|group| Group::key(&group.name)).collect();
         let announced = self.announced.iter().filter_map(move |&(host, silence)| {
             let target = fleet.target(host)?;
             let record = HostRecord {

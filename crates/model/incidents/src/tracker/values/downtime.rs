@@ -103,7 +103,7 @@ impl Downtime {
         match self.since() {
             Some(since) => self.earlier.get() + clock.saturating_sub(since),
             None if self.counts_at(clock, resolve_after) => {
-                (self.earlier.get()).saturating_sub(self.ended.get().saturating_sub(clock))
+                self.earlier.get().saturating_sub(self.ended.get().saturating_sub(clock))
             }
             None => Duration::ZERO,
         }

@@ -278,7 +278,8 @@ impl OpenIncident {
     pub fn add_host(&mut self, fleet: &Fleet, host: TargetIndex, is_zombie: bool, clock: Clock) {
         if let Some(target) = fleet.target(host) {
             self.add(MemberId::Host(host), fleet.key_of(target), clock);
-            (self.members.entry(MemberId::Host(host)))
+            self.members
+                .entry(MemberId::Host(host))
                 .and_modify(|member| member.is_zombie = is_zombie);
             self.note_target(fleet, target);
         }

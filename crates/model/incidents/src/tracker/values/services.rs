@@ -102,8 +102,7 @@ impl ServiceClock {
                 clock.saturating_sub(fault.since.map_or(Duration::ZERO, |time| step.age_of(time)));
             self.downtime.begin(since, since, resolve_after);
             self.noticed = clock;
-            self.after_silence =
-                (self.after_silence).max(host.silence.sum_at(since, resolve_after));
+            self.after_silence = self.after_silence.max(host.silence.sum_at(since, resolve_after));
         }
         self.has_failed_check |= matches!(fault.state, ServiceState::FailedRestarting(_));
         self.state = Some(match fault.state {
@@ -179,7 +178,7 @@ impl ServiceClocks {
     ) -> bool {
         let resolve_after = step.settings.resolve_after;
         if faults.is_some() {
-            (self.0).retain(|service| service.downtime.counts_at(clock, resolve_after));
+            self.0.retain(|service| service.downtime.counts_at(clock, resolve_after));
         }
         for fault in faults.into_iter().flatten() {
             if self.get(&fault.name).is_none() {

@@ -149,8 +149,7 @@ impl LiveView<'_> {
             && verdict.bare_cause().dead_service().is_some()
             && self.services(host).next().is_some()
             && self.dead_services(host).next().is_none()
-            && (self.overview.reading(host))
-                .is_some_and(|reading| reading.opinion() != State::Zombie)
+            && self.overview.reading(host).is_some_and(|reading| reading.opinion() != State::Zombie)
     }
 
     pub(super) fn faults_of(&self, host: TargetIndex) -> Vec<ServiceFault> {

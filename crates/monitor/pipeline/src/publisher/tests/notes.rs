@@ -131,7 +131,8 @@ fn repeated_note_of_a_restart_is_queued_once() {
         }
     }
     let queued = noted.publisher.live.extensions.board::<AgentRestarts>().take();
-    let queued: Vec<_> = (queued.iter())
+    let queued: Vec<_> = queued
+        .iter()
         .map(|restart| (&*restart.service.service, restart.number, restart.step))
         .collect();
     assert_eq!(queued, [RestartPhase::Started, RestartPhase::Failed].map(|step| ("app", 7, step)));
@@ -146,7 +147,7 @@ fn only_a_restart_that_the_failing_agent_announced_is_a_failure() {
         let beat = noted.tick();
         let live = noted.publisher.live.clone();
         let sessions = &live.observed.sessions;
-        (sessions.row(live.observed.table.rows(), APP)).open_session(&beat, noted.now.0);
+        sessions.row(live.observed.table.rows(), APP).open_session(&beat, noted.now.0);
         let mut details = sessions.details(APP);
         details.edit().restart.announce(150_000, beat.seq, noted.now);
         if is_planned {

@@ -74,7 +74,8 @@ pub(super) fn write(
     let fleet = live.fleet.load_full();
     for (number, group) in fleet.groups.iter().enumerate() {
         // Another fleet may just have taken its place.
-        let counters = (counters.as_ref())
+        let counters = counters
+            .as_ref()
             .and_then(|counters| counters.get(number))
             .filter(|counters| counters.name == group.name);
         let totals = counters.map(GroupCounters::totals).unwrap_or_default();

@@ -14,7 +14,7 @@ fn counters(folder: &Path) -> Vec<u8> {
 async fn restored(folder: &Path, names: &[&str]) -> Vec<u32> {
     let run = Run::after(folder, &fleet(names)).await;
     let observed = &run.live().observed;
-    let row = |service| (observed.sessions).row(observed.table.rows(), ServiceIndex(service));
+    let row = |service| observed.sessions.row(observed.table.rows(), ServiceIndex(service));
     let services = 0..names.len() as u32;
     services.map(|index| row(index).newest_beat().seq).collect()
 }
@@ -117,7 +117,7 @@ fn counters_get_all_that_release_0_9_0_needs_to_judge_a_service() {
     run.beat(0, 2, Moment(3 * SECOND));
     assert!(is_rewritten(), "its end");
     let mut details = sessions.details(often);
-    (details.edit().restart).announce_for_other(600_000, Moment(3 * SECOND));
+    details.edit().restart.announce_for_other(600_000, Moment(3 * SECOND));
     sessions.remember(often, sessions.epoch(often), &details);
     assert!(is_rewritten(), "a restart that another process announces");
 }

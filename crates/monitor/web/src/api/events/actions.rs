@@ -57,7 +57,7 @@ impl TryFrom<String> for PageCursor {
 impl fmt::Display for PageCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.events.map_or(Ok(()), |events| events.fmt(f))?;
-        (self.actions).map_or(Ok(()), |(time, number)| write!(f, "~{time}.{number}"))
+        self.actions.map_or(Ok(()), |(time, number)| write!(f, "~{time}.{number}"))
     }
 }
 
@@ -123,7 +123,7 @@ fn find_steps(
     let is_wanted = |host: &TargetId| filter.has_host(&meant, &host.group, &host.target);
     let extensions = live.extensions.all();
     let steps =
-        (extensions.iter()).flat_map(|one| one.steps((period.start, 0)..end, &is_wanted, most));
+        extensions.iter().flat_map(|one| one.steps((period.start, 0)..end, &is_wanted, most));
     steps.map(|step| (step.position, listed(step))).collect()
 }
 

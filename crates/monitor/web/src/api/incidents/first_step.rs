@@ -30,7 +30,7 @@ pub(super) fn choose(
         }
         Pattern::Outage | Pattern::Monitors => {}
     }
-    let of_check = (incident.check.as_ref()).and_then(|check| check_step::choose(&check.failure));
+    let of_check = incident.check.as_ref().and_then(|check| check_step::choose(&check.failure));
     let step = match (headline.kind, &headline.scope) {
         _ if headline.facts.wrong_key => {
             "The agent and the monitor probably have different keys. Run this on an affected host and on the \

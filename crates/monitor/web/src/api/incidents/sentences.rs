@@ -84,7 +84,7 @@ fn paging_lines() -> Vec<String> {
     let fleet = std::sync::Arc::new(fleet);
     let host = TargetIndex(0);
     let key = fleet.key_of(fleet.target(host).unwrap());
-    let waits = (waits.into_iter()).map(|wait| Entry::Waiting(wait, 0, Severity::Critical));
+    let waits = waits.into_iter().map(|wait| Entry::Waiting(wait, 0, Severity::Critical));
     let lines = waits.chain(others).map(|entry| {
         let index = PagingIndex {
             fleet: fleet.clone(),
@@ -115,7 +115,7 @@ fn rule_lines() -> Vec<String> {
         Rule::Immediate => [Rule::Immediate],
         Rule::Unknown => [Rule::Unknown],
     };
-    let lines = (rules.iter()).map(|rule| format!("{}: {}", rule.name(), rule.explanation()));
+    let lines = rules.iter().map(|rule| format!("{}: {}", rule.name(), rule.explanation()));
     lines.collect()
 }
 
@@ -164,7 +164,8 @@ fn first_step_lines() -> Vec<String> {
         let parent = parent.as_ref();
         // The advice for a member follows that for the scope, so one scope shows it all.
         if incident.headline.scope == IncidentScope::Target(target("web", "web-1")) {
-            let members = (probes.iter())
+            let members = probes
+                .iter()
                 .flat_map(|&probe| causes.iter().map(move |cause| (probe, cause.clone())));
             steps.extend(
                 members.map(|member| first_step::choose(&incident, parent, [member].into_iter())),

@@ -134,7 +134,7 @@ pub(super) async fn list_names(
     let page = found.iter().skip(first).take(limit);
     let states = State::ALL.map(|state| (state.name().to_owned(), total.in_state(state)));
     Ok(answer(&ServiceNamePage {
-        services: (page.map(|(name, counts)| ServiceSummary::new(name, counts))).collect(),
+        services: page.map(|(name, counts)| ServiceSummary::new(name, counts)).collect(),
         states: states.into_iter().filter(|&(_, count)| count > 0).collect(),
         next: (first + limit < found.len()).then(|| (first + limit).to_string()),
     }))

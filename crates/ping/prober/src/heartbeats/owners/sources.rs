@@ -111,7 +111,7 @@ impl BeatOwners {
         identity: [u64; 2],
     ) -> impl Iterator<Item = ServiceIndex> {
         let range = (identity, false, ServiceIndex(0))..=(identity, true, LAST);
-        (self.sources.namesakes.range(range)).take(MAX_COMPARED).map(|&(.., number)| number)
+        self.sources.namesakes.range(range).take(MAX_COMPARED).map(|&(.., number)| number)
     }
 
     /// Finds the service that another monitor means.
@@ -134,7 +134,8 @@ impl BeatOwners {
     ) -> Option<NamesakeMatch> {
         let identity = beat.identity();
         let first = self.namesakes(identity).next()?;
-        let listed = (self.at(source, identity[1], services))
+        let listed = self
+            .at(source, identity[1], services)
             .chain(self.sources.at(source, identity[1]))
             .find(|&number| services.has_name(number, identity));
         let has_service = self.shared_names.has_service_at(identity, source);
@@ -148,7 +149,7 @@ impl BeatOwners {
         }
         // A sender keeps its service when its route changes.
         let continued = self.namesakes(identity).find(|&number| {
-            (services.get(number)).is_some_and(|known| known.epoch == beat.message().epoch)
+            services.get(number).is_some_and(|known| known.epoch == beat.message().epoch)
         });
         let may_be_first = !is_other_namesake
             && known.claim() != Some(Claim::Later)

@@ -46,7 +46,7 @@ fn sender_needs_the_address_of_a_host_that_raw_frames_reach() {
     assert!(!has_permit(&mut after_beat("x", 9)));
     let mut world = after_beat("x", 1);
     for needs_sockets in [false, true, false] {
-        (world.prober.heartbeats).note_answer(TargetIndex(0), NOW, needs_sockets);
+        world.prober.heartbeats.note_answer(TargetIndex(0), NOW, needs_sockets);
         assert_eq!(has_permit(&mut world), !needs_sockets);
     }
 }

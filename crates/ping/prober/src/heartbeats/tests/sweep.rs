@@ -40,7 +40,7 @@ impl SweptWorld {
 
     fn ping(&mut self, outcome: Outcome) {
         let now = self.now();
-        (self.world.prober).judge(TargetIndex(0), ClassIndex(0), outcome, now);
+        self.world.prober.judge(TargetIndex(0), ClassIndex(0), outcome, now);
     }
 
     fn beat(&mut self) {
@@ -100,7 +100,7 @@ fn beat_revives_a_host_that_ignores_pings() {
     let mut swept = SweptWorld::new();
     swept.wait(10);
     let now = swept.now();
-    (swept.world.prober.heartbeats).note_first_miss(TargetIndex(0), now);
+    swept.world.prober.heartbeats.note_first_miss(TargetIndex(0), now);
     for _ in 0..3 {
         swept.ping(Outcome::Missed);
     }

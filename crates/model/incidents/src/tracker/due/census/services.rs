@@ -50,7 +50,8 @@ impl ServiceCensus {
             let group = census.group_of(service.target);
             let mut cohort = Vec::new();
             for &domain in census.domains_of(service.target) {
-                let at = *(positions.entry((domain, &*service.name)))
+                let at = *positions
+                    .entry((domain, &*service.name))
                     .or_insert_with(|| counted.add_domain(domain, &service.name));
                 let found = &mut counted.domains[at];
                 *found.tally.of(CensusEntry::UP) += size;

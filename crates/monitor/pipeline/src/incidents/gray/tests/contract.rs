@@ -60,7 +60,7 @@ fn pass_second(monitor: &mut Monitor, day: &Day, link: impl Fn(u32) -> Link) {
         let rtt = day.ping(host, link(host / day.size), monitor.seconds);
         let row = &observed.table.rows()[index];
         let seq = row.open();
-        (observed.target_states).record_loss(index, rtt.is_none().into(), rtt.is_some(), policy);
+        observed.target_states.record_loss(index, rtt.is_none().into(), rtt.is_some(), policy);
         if let Some(rtt) = rtt {
             row.record(seq, rtt, false, HEALTH_UNKNOWN, 0);
         }
@@ -84,7 +84,7 @@ fn play(day: &Day) -> Result<Vec<Arc<Incident>>, String> {
         let checker = Checker { day, fleet: &fleet, now };
         let open = monitor.tracker.open();
         let mut result =
-            (monitor.opened[known..].iter()).try_for_each(|incident| checker.check_new(incident));
+            monitor.opened[known..].iter().try_for_each(|incident| checker.check_new(incident));
         if now % 7 == 0 {
             result = result.and_then(|()| checker.check_open(&open, &mut covered));
         }

@@ -120,7 +120,7 @@ impl Day {
     }
 
     pub fn is_in_window(&self, site: u32, time: u64) -> bool {
-        (self.windows.iter()).any(|window| window.0 == site && window.1.contains(&time))
+        self.windows.iter().any(|window| window.0 == site && window.1.contains(&time))
     }
 
     pub fn usual_millis(site: u32) -> u64 {
