@@ -84,7 +84,7 @@ impl Feature for Certificates {
         let late = std::mem::take(&mut self.saved);
         let watcher = Watcher::new(monitor.live.clone(), self.board.clone(), saver, late);
         self.watcher = Some(Worker::start("certificates", Duration::ZERO, move |stopped| {
-            watcher.run(&stopped)
+            watcher.run(&stopped);
         })?);
         Ok(Routes {
             router: api::router(self.board.clone(), monitor.live.clone()),

@@ -57,7 +57,7 @@ impl Trial {
     }
 
     fn start(&mut self, time: u64) -> RunReport {
-        self.run = self.run + 1;
+        self.run += 1;
         self.sent = START + time + 5_000;
         self.report(time, None)
     }
@@ -69,7 +69,7 @@ impl Trial {
     }
 
     fn succeed_without_start(&mut self, time: u64) {
-        self.run = self.run + 1;
+        self.run += 1;
         self.sent = START + time + 5_000;
         self.report(time, Some(Outcome::SUCCESS));
     }

@@ -250,7 +250,7 @@ impl Announcer for FaultAnnouncer<'_> {
         if self.sent == faults && (faults.is_empty() || now < self.next_repeat) {
             return Vec::new();
         }
-        self.sent = faults.clone();
+        self.sent.clone_from(&faults);
         self.next_repeat = now + REPEAT;
         vec![carry(maintenance, &Carried { faults })]
     }

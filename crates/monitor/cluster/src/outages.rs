@@ -107,7 +107,7 @@ impl Announcer for OutageAnnouncer<'_> {
             }
         }
         if now >= self.next_down && self.sent_down != own.down {
-            self.sent_down = own.down.clone();
+            self.sent_down.clone_from(&own.down);
             self.next_down = now + DOWN_INTERVAL;
             news.push(encode(Change::Down(own.down.clone())));
         }

@@ -56,8 +56,8 @@ impl Trial {
                 self = trial;
                 failures = 0;
             } else {
-                next = next + 1;
-                failures = failures + 1;
+                next += 1;
+                failures += 1;
             }
         }
     }

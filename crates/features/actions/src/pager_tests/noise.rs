@@ -186,7 +186,7 @@ pub fn score(week: &Week, pages: &[Page]) -> Score {
         match cause_of(week, page) {
             Some(cause) => pages_by_cause[cause].push(page),
             None => {
-                score.faults.push(format!("no cause for the page at {}: {}", page.time, page.text))
+                score.faults.push(format!("no cause for the page at {}: {}", page.time, page.text));
             }
         }
     }

@@ -130,7 +130,7 @@ impl Sampler {
                 );
             }
             self.fleet = snapshot.fleet.clone();
-            self.topology = settings.topology.clone();
+            self.topology.clone_from(&settings.topology);
             let has_room = self.fleet.len() <= self.most_hosts;
             let had_room = self.board.has_room.swap(has_room, Relaxed);
             if !has_room && (had_room || self.last_due.is_none()) {

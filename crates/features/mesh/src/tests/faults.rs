@@ -205,7 +205,7 @@ fn judge_stays_quiet(shape: Shape, periods: u64) {
             let lost = if is_burst { world.random.random_range(1..=10) } else { 1 };
             let ends = links[world.random.random_range(0..links.len())];
             let link = evidence.links.entry(ends, evidence.round).unwrap();
-            link.lost[0] = link.lost[0] + lost;
+            link.lost[0] += lost;
             link.needs_life = 0;
             owed -= f64::from(lost);
         }

@@ -38,7 +38,7 @@ impl Arrivals {
                 sender.heard = heard;
             }
             None if !is_full => {
-                self.0.push(Sender { id, zone, first: ping.seq, last: ping.seq, window: 1, heard })
+                self.0.push(Sender { id, zone, first: ping.seq, last: ping.seq, window: 1, heard });
             }
             _ => {}
         }

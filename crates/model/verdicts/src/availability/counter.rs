@@ -80,11 +80,11 @@ impl<'a> PeriodCounter<'a> {
                 Condition::Unknown => counted.unknown += served,
                 Condition::Down { outage, cause } if served > 0 => {
                     if std::mem::replace(&mut current, outage) != outage {
-                        counted.outages = counted.outages + 1;
+                        counted.outages += 1;
                         length = 0;
                         longest = (0, cause);
                     }
-                    length = length + served;
+                    length += served;
                     longest = longest.max((served, cause));
                     counted.down += served;
                     if length > counted.longest {

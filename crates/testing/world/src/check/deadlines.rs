@@ -122,7 +122,7 @@ impl DeadlineSubject {
                 }
                 continue;
             }
-            downtime.total = downtime.total + 1;
+            downtime.total += 1;
             downtime.idle = 0;
             let is_unannounced = downtime.total > downtime.allowance
                 && now > booted

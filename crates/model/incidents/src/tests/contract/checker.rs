@@ -194,7 +194,7 @@ impl Checker {
             debt.out = if is_out { debt.out + 1 } else { 0 };
             debt.has_answered |= host.is_up || is_out && host.outage != Some("down");
             if is_out {
-                debt.downtime = debt.downtime + 1;
+                debt.downtime += 1;
                 debt.last_out = now;
             } else if now >= debt.last_out + self.resolve_after {
                 debt.downtime = 0;

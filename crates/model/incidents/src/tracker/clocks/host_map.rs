@@ -120,7 +120,7 @@ fn host_map_behaves_like_a_tree() {
             }
             1..30 => assert_eq!(map.remove(host), tree.remove(&host)),
             30..60 => {
-                assert_eq!(map.get_or_insert_with(host, || step), tree.entry(host).or_insert(step))
+                assert_eq!(map.get_or_insert_with(host, || step), tree.entry(host).or_insert(step));
             }
             _ => {
                 map.insert(host, step);

@@ -166,7 +166,7 @@ fn show(open: &mut OpenIncident, path: &BrokenPath) {
         != (open.weight, &open.detail, open.incident.measurement)
     {
         open.weight = weight;
-        open.detail = path.cause.clone();
+        open.detail.clone_from(&path.cause);
         open.edit().measurement = path.measurement;
     }
 }

@@ -263,7 +263,7 @@ fn count_repeats(clocks: &Clocks, open: &mut OpenIncident, time: u64) -> Option<
     }
     open.has_ebbed = false;
     let incident = open.edit();
-    incident.repeats = incident.repeats + 1;
+    incident.repeats += 1;
     incident.repeated = time;
     incident.became_unknown = false;
     has_flapped(open).then(|| open.hosts().map(|(host, _)| host).collect())

@@ -163,7 +163,7 @@ impl BeatSender {
     /// Its service is restarted, which takes so many ms as it announces, or works again.
     pub fn restart_service(&mut self, announced: u32, begins: bool) {
         if begins {
-            self.restarting = self.restarting + 1;
+            self.restarting += 1;
             self.reports = REPORTS;
             self.announced = self.announced.max(announced);
         } else {
@@ -187,7 +187,7 @@ impl BeatSender {
     /// Its service no longer works, or does again.
     pub fn fail(&mut self, begins: bool) {
         if begins {
-            self.failing = self.failing + 1;
+            self.failing += 1;
             self.reports = REPORTS;
         } else {
             self.failing -= 1;
