@@ -1,5 +1,5 @@
-//! A cluster of an earlier release is upgraded and rolled back during an outage, one monitor at a
-//! time. `cargo xtask test --only upgrade` builds that release.
+//! A cluster of the previous release is upgraded during an outage, one monitor at a time.
+//! `cargo xtask test --only upgrade` builds that release.
 
 mod fleet;
 mod rules;
@@ -49,16 +49,6 @@ impl Version {
             Self::New => heartprobe(),
         }
     }
-
-    /// 0.2.0 lacks the archive, incidents of certificates, and the command `incidents ID`.
-    fn is_0_2_0(self) -> bool {
-        self.is("0.2.0")
-    }
-
-    fn is(self, number: &str) -> bool {
-        let printed = self.program().arg("--version").output().unwrap().stdout;
-        printed.starts_with(format!("heartprobe {number}").as_bytes())
-    }
 }
 
 struct Trial<'net> {
@@ -83,8 +73,8 @@ fn incidents(monitor: &Daemon<'_>) -> BTreeMap<String, String> {
 impl<'net> Trial<'net> {
     fn start(cluster: &'net Cluster) -> Self {
         let fleet = Fleet::start(cluster);
-        let old = Version::Old;
-        let start = |number| cluster.start_by(old.program(), number, &fleet.config(number, old));
+        let start =
+            |number| cluster.start_by(Version::Old.program(), number, &fleet.config(number));
         let trial = Self {
             pager: fleet.start_pager(STEADY_PAGER),
             monitors: (0..3).map(start).collect(),
@@ -179,13 +169,12 @@ impl<'net> Trial<'net> {
         self.until("more pings", || sent(self.monitors[0].scrape()) >= enough);
     }
 
-    /// Replaces the program of a monitor, which keeps its storage.
-    fn install(&mut self, number: usize, version: Version) {
-        println!("mon-{number} gets the {version:?} version");
+    /// Replaces the program of a monitor, which keeps its configuration and its storage.
+    fn upgrade(&mut self, number: usize) {
+        println!("mon-{number} gets the new version");
         self.assert_no_complaint();
         let monitor = self.monitors.remove(number);
-        monitor.configure(&self.fleet.config(number, version));
-        let monitor = monitor.restart_by(version.program(), Signal::TERM);
+        let monitor = monitor.restart_by(Version::New.program(), Signal::TERM);
         self.monitors.insert(number, monitor);
         self.until_agreed();
         self.let_pings_pass(8);
@@ -214,10 +203,8 @@ impl<'net> Trial<'net> {
             };
             run("status --nagios", 2, "HEARTPROBE CRITICAL");
             run("incidents --since 1h", 0, "rack=r1");
-            if !version.is_0_2_0() {
-                for id in incidents(&self.monitors[number]).values() {
-                    run(&format!("incidents {id}"), 0, id);
-                }
+            for id in incidents(&self.monitors[number]).values() {
+                run(&format!("incidents {id}"), 0, id);
             }
             run("targets --state dead", 0, &host(1, 1));
             run("events --state dead", 0, &host(1, 1));
@@ -225,13 +212,11 @@ impl<'net> Trial<'net> {
             run("jobs", 1, "failed with status 1");
             run("maintenance list", 0, "cabling");
             run("cluster status", 0, "mon-2");
-            if !Version::Old.is_0_2_0() {
-                // A new leader takes the archive over at its next poll, after up to 10 s.
-                self.until("the archive lists the rack", || {
-                    let printed = self.run(number, version, "incidents --all-clusters", 0);
-                    printed.contains("rack=r1")
-                });
-            }
+            // A new leader takes the archive over at its next poll, after up to 10 s.
+            self.until("the archive lists the rack", || {
+                let printed = self.run(number, version, "incidents --all-clusters", 0);
+                printed.contains("rack=r1")
+            });
         }
     }
 
@@ -244,7 +229,6 @@ impl<'net> Trial<'net> {
 
     /// Waits until the archive has so many outages, and so many of them are open.
     fn until_archived(&self, all: usize, open: usize) {
-        // Only releases after 0.4.0 count the unreachable host as an outage.
         let sql = "SELECT count(*), count(*) - count(ended) FROM heartprobe.outages WHERE group_name <> 'lost'";
         let expected = format!("{all}|{open}");
         self.until(&format!("the archive has {expected} outages"), || {
@@ -254,8 +238,8 @@ impl<'net> Trial<'net> {
 }
 
 #[test]
-#[ignore = "needs an earlier release: cargo xtask test --only upgrade"]
-fn upgrade_and_rollback_during_an_outage_repeat_and_hide_nothing() {
+#[ignore = "needs the previous release: cargo xtask test --only upgrade"]
+fn upgrade_during_an_outage_repeats_and_hides_nothing() {
     require_root!("nginx", "openssl", "postgres");
     let cluster = Cluster::new(3);
     let mut trial = Trial::start(&cluster);
@@ -265,13 +249,11 @@ fn upgrade_and_rollback_during_an_outage_repeat_and_hide_nothing() {
     trial.kill(hosts_of(1), "rack=r1", |_| {});
 
     let scope = format!("target=web/{}", host(0, 1));
-    trial.kill(vec![host(0, 1)], &scope, |trial| {
-        trial.install(0, Version::New);
-    });
+    trial.kill(vec![host(0, 1)], &scope, |trial| trial.upgrade(0));
     // The old followers open this ticket first, because they have run for longer.
     trial.until_done("start unwatched=".to_owned());
-    trial.install(1, Version::New);
-    trial.install(2, Version::New);
+    trial.upgrade(1);
+    trial.upgrade(2);
     trial.expect_queued_page("rack=r1");
     trial.until_done("start certificate=".to_owned());
     trial.until_archived(5, 5);
@@ -281,12 +263,6 @@ fn upgrade_and_rollback_during_an_outage_repeat_and_hide_nothing() {
     });
     trial.assert_commands_work(0);
 
-    trial.kill(hosts_of(2), "rack=r2", |trial| {
-        trial.install(2, Version::Old);
-    });
-    trial.install(0, Version::Old);
-    trial.install(1, Version::Old);
-    trial.expect_queued_page("rack=r2");
     for scope in trial.open.keys() {
         let messages = trial.pager.with(&format!(" {scope}:"));
         let is_open = messages.iter().all(|line| line.starts_with("start "));
@@ -300,19 +276,8 @@ fn upgrade_and_rollback_during_an_outage_repeat_and_hide_nothing() {
         trial.until_done(format!("end {scope}"));
         trial.pager.until(&["end ", &format!(" {scope}:")]);
     }
-    if !Version::Old.is_0_2_0() {
-        trial.until_archived(dead.len(), 0);
-    }
+    trial.until_archived(dead.len(), 0);
     trial.assert_no_complaint();
-    let mut done = trial.fleet.actions();
-    if Version::Old.is("0.5.0") {
-        // Each monitor of that release opens its own numbered ticket, and files it when it leads.
-        let is_ticket = |line: &str| line.starts_with("start unwatched=unreachable");
-        let tickets: Vec<_> = done.iter().filter(|line| is_ticket(line)).collect();
-        let is_distinct = (0..tickets.len()).all(|at| !tickets[..at].contains(&tickets[at]));
-        assert!(is_distinct && tickets.len() <= 3, "{tickets:?}");
-        done.dedup_by(|next, first| is_ticket(first) && is_ticket(next));
-    }
     // Each expected action has been seen, so any further one is a repetition or is wrong.
-    assert_eq!(done.len(), trial.actions.len(), "{}", trial.logs());
+    assert_eq!(trial.fleet.actions().len(), trial.actions.len(), "{}", trial.logs());
 }

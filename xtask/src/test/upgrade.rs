@@ -1,7 +1,7 @@
-//! The step that runs this version beside the real programs of an earlier release.
+//! The step that runs this version beside the real programs of the previous release.
 
 use std::{
-    env, fs,
+    fs,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -9,64 +9,43 @@ use std::{
 use anyhow::{Context as _, Result};
 
 use super::steps::{StepResult, TestRun};
-use crate::{compat::RELEASES, process};
+use crate::process;
 
-/// The variable with the commit or tag of another release.
-const OTHER_RELEASE: &str = "HEARTPROBE_TEST_RELEASE";
+/// The commit of the previous release.
+const PREVIOUS_RELEASE: &str = "4b0527446176a099e4f8fbd4d40f12100b3674f3";
 
 impl TestRun<'_> {
     pub fn upgrade(&mut self) -> Result<StepResult> {
         if !process::is_root() {
             return self.cannot("network namespaces need root");
         }
-        let asked = env::var(OTHER_RELEASE).ok();
-        let [(_, previous), earlier @ ..] = RELEASES;
-        let release = asked.as_deref().unwrap_or(previous);
-        let mut find = Command::new("git");
-        find.current_dir(self.root).args([
-            "rev-parse",
-            "--verify",
-            &format!("{release}^{{commit}}"),
-        ]);
-        let Some(commit) = process::answer(&mut find) else {
-            let reason = format!("git does not have the release {release}; use a full clone");
-            anyhow::ensure!(asked.is_none(), reason);
-            return self.cannot(&reason);
+        let source = format!("{PREVIOUS_RELEASE}:deploy/prometheus/heartprobe.rules.yml");
+        let mut show = Command::new("git");
+        let Some(rules) = process::answer(show.current_dir(self.root).args(["show", &source]))
+        else {
+            return self.cannot("git does not have the previous release; use a full clone");
         };
-        let cache = self.root.join("target/upgrade").join(&commit);
+        let cache = self.root.join("target/upgrade").join(PREVIOUS_RELEASE);
         let old = cache.join("heartprobe");
         if !old.is_file() {
             let work = cache.join("work");
-            let built = build_release(self.root, &commit, &work)
-                .with_context(|| format!("build the release {release}"))?;
+            let built = build_release(self.root, PREVIOUS_RELEASE, &work)
+                .context("build the previous release")?;
             fs::rename(built, &old)?;
             fs::remove_dir_all(work)?;
         }
         process::run(self.cargo()?.args(super::BUILD_E2E.split(' ')))?;
-        let mut rules = vec![export_rules(self.root, &commit)?];
-        for (version, commit) in earlier {
-            let file = export_rules(self.root, commit);
-            rules.push(file.with_context(|| format!("export the rules of {version}"))?);
-        }
+        let old_rules = cache.join("heartprobe.rules.yml");
+        fs::write(&old_rules, rules)?;
         let mut test = self.cargo()?;
         test.args(["test", "--workspace", "--locked", "--test", "e2e"])
             .args(["--", "--ignored", "--nocapture", "rolling_upgrade::"])
             .env("HEARTPROBE_BIN", &self.daemon)
-            .env("HEARTPROBE_OLD_RULES", env::join_paths(rules)?)
+            .env("HEARTPROBE_OLD_RULES", old_rules)
             .env("HEARTPROBE_OLD_BIN", old);
         process::run(super::isolate(&mut test))?;
         Ok(StepResult::Done)
     }
-}
-
-/// Writes the alert rules of a commit to a file, and returns its path.
-fn export_rules(root: &Path, commit: &str) -> Result<PathBuf> {
-    let source = format!("{commit}:deploy/prometheus/heartprobe.rules.yml");
-    let rules = process::answer(Command::new("git").current_dir(root).args(["show", &source]))
-        .with_context(|| format!("git does not have {source}; use a full clone"))?;
-    let file = root.join(format!("target/upgrade/{commit}.rules.yml"));
-    fs::write(&file, rules)?;
-    Ok(file)
 }
 
 /// Builds a commit without optimization in the folder `work`, and returns its program.

@@ -119,8 +119,8 @@ impl<'net> Fleet<'net> {
         lines
     }
 
-    /// Returns the configuration of a monitor, with all keys that its version has.
-    pub fn config(&self, number: usize, version: Version) -> String {
+    /// Returns the configuration of a monitor.
+    pub fn config(&self, number: usize) -> String {
         let targets = (0..RACKS).flat_map(|rack| {
             let labels = json!({"site": format!("s{}", rack % 2), "rack": format!("r{rack}")});
             let hosts = hosts_of(rack).into_iter();
@@ -149,10 +149,8 @@ impl<'net> Fleet<'net> {
              jobs: [{{name: backup, every: 30d}}]\ngroups: {groups}\nactions: {actions}\n",
             self.file("key").display()
         );
-        if !version.is_0_2_0() {
-            rest += "certificates: {warning_before: 14d}\n";
-            rest += &self.database.section("fra", "");
-        }
+        rest += "certificates: {warning_before: 14d}\n";
+        rest += &self.database.section("fra", "");
         configure(number, &self.cluster.addresses(), &rest)
     }
 }

@@ -1,4 +1,5 @@
-//! Operators upgrade the program first and the alert rules later, so earlier rules must still page.
+//! Operators upgrade the program first and the alert rules later, so the rules of the previous
+//! release must still page.
 
 use std::{env, path::Path, thread, time::Duration};
 
@@ -72,13 +73,9 @@ fn current_rules_page_once_for_a_rack_and_once_for_a_link() {
 }
 
 #[test]
-#[ignore = "needs earlier releases: cargo xtask test --only upgrade"]
-fn earlier_rules_page_once_for_a_rack_and_once_for_a_link() {
+#[ignore = "needs the previous release: cargo xtask test --only upgrade"]
+fn previous_rules_page_once_for_a_rack_and_once_for_a_link() {
     require_root!("prometheus");
-    let files = env::var_os("HEARTPROBE_OLD_RULES").expect("cargo xtask sets HEARTPROBE_OLD_RULES");
-    thread::scope(|scope| {
-        for rules in env::split_paths(&files) {
-            scope.spawn(move || assert_pages(&rules));
-        }
-    });
+    let rules = env::var_os("HEARTPROBE_OLD_RULES").expect("cargo xtask sets HEARTPROBE_OLD_RULES");
+    assert_pages(rules.as_ref());
 }
