@@ -5,7 +5,6 @@
 mod apt;
 mod architecture;
 mod bench;
-mod compat;
 mod dashboards;
 #[path = "../../probe-ebpf/digest.rs"]
 mod digest;

@@ -8,8 +8,6 @@ use anyhow::{Context as _, Result};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::compat::DELETED_RULES;
-
 const FILE: &str = "deploy/prometheus/heartprobe.rules.yml";
 
 /// How often Grafana evaluates rules that do not ask for another interval: a multiple of its scheduler's 10 s.
@@ -96,10 +94,7 @@ struct Alert {
 /// Returns the file that Grafana provisions these alert rules from.
 pub fn for_grafana(root: &Path) -> Result<Value> {
     let text = fs::read_to_string(root.join(FILE)).with_context(|| format!("read {FILE}"))?;
-    let mut file = convert(&text).with_context(|| format!("convert {FILE}"))?;
-    file["deleteRules"] =
-        DELETED_RULES.map(|name| json!({"orgId": 1, "uid": name.to_lowercase()})).into();
-    Ok(file)
+    convert(&text).with_context(|| format!("convert {FILE}"))
 }
 
 fn convert(rules: &str) -> Result<Value> {
