@@ -15,15 +15,13 @@
 //! Benign race: two pongs of one target on two CPUs may each write `pong`. Either value is
 //! complete, because it is one word.
 
-mod compat;
 pub mod session;
 
 use core::sync::atomic::Ordering::Relaxed;
 
-pub use self::compat::Ingress;
 use crate::{
     address::Address,
-    index::{ClassIndex, HopIndex, InterfaceIndex},
+    index::{ClassIndex, HopIndex},
     wire::valid_health,
     word::{AtomicU16, AtomicU32, AtomicU64},
 };
@@ -50,17 +48,16 @@ pub struct Row {
     received: AtomicU32,
     health: AtomicU32,
     boot: AtomicU32,
-    /// `{round: 8, ingress: 6, hop: 18}`: number of the next hop, 0 = not known; an [`Ingress`];
-    /// and the round of its ports.
+    /// `{round: 8, unused: 6, hop: 18}`: the round of its ports, and the number of the next hop,
+    /// 0 = not known.
     route: AtomicU32,
 }
 
 const _: () = assert!(size_of::<Row>() == 64 && align_of::<Row>() == 64);
 
-/// The bits of `Row::route` with the number of the next hop, the ingress, and the round of ports.
+/// The bits of `Row::route` with the number of the next hop, and with the round of ports.
 const HOP: u32 = (1 << 18) - 1;
-const INGRESS: u32 = ((1 << 6) - 1) << HOP.trailing_ones();
-const ROUND: u32 = !(HOP | INGRESS);
+const ROUND: u32 = 0xff << 24;
 
 /// The answer to one ping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +83,6 @@ impl Row {
             half.store(0, Relaxed);
         }
         self.health.store(u32::MAX, Relaxed);
-        self.set_ingress(InterfaceIndex::default());
     }
 
     /// Frees the row. Without an address, no pong of a removed target can match it.

@@ -58,18 +58,13 @@ fn reordered_pong_counts_but_is_not_the_newest() {
 #[test]
 fn packed_fields_do_not_overlap() {
     let row = row();
-    for (hop, interface) in [(HOP, 63), (70_000, 64 + 5), (0, 2)] {
-        let hop = HopIndex(hop);
-        let interface = InterfaceIndex(interface);
-        let round = row.round();
-        row.set_hop(hop);
-        row.set_ingress(interface);
-        row.set_round(round + 1);
-        assert_eq!((row.hop(), row.ingress()), (hop, Ingress::of(interface)));
-        assert_eq!(row.round(), round + 1);
+    for (hop, round) in [(HOP, 1), (70_000, u8::MAX), (0, 2)] {
+        let earlier_round = row.round();
+        row.set_hop(HopIndex(hop));
+        assert_eq!(row.round(), earlier_round);
+        row.set_round(round);
+        assert_eq!((row.hop(), row.round()), (HopIndex(hop), round));
     }
-    row.assign(None, ClassIndex(1));
-    assert_eq!(row.ingress(), Ingress::default(), "another target's pongs may come by another");
 }
 
 /// A ping of the model and what its row was told of it.
