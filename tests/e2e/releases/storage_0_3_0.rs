@@ -31,7 +31,7 @@ const DEAD_RACK: &str = "198.19.1.0/24";
 pub struct Recording {
     /// Relative to this file.
     pub folder: &'static str,
-    /// When the monitor was stopped, ns since the Unix epoch.
+    /// When the monitor was stopped, or last recorded that it ran, ns since the Unix epoch.
     pub stopped: u64,
     /// The offset of its monotonic clock, likewise.
     pub clock_offset: u64,
@@ -56,7 +56,9 @@ fn copy_storage(recording: &Recording, to: &Path) -> String {
     let now = UNIX_EPOCH.elapsed().unwrap().as_nanos() as u64;
     let verdicts = to.join("verdicts.json");
     run(Command::new("gzip").arg("-d").arg(to.join("verdicts.json.gz")));
-    for time in [recording.stopped, recording.clock_offset] {
+    // A monitor that was killed has last saved them at their last change.
+    let saved: Value = serde_json::from_slice(&fs::read(&verdicts).unwrap()).unwrap();
+    for time in [saved["time"].as_u64().unwrap(), recording.clock_offset] {
         replace_in(&verdicts, &time.to_string(), &(time + now - recording.stopped).to_string());
     }
     run(Command::new("gzip").arg(verdicts));
@@ -88,6 +90,12 @@ fn storage_of_0_3_0_is_opened_whole_and_its_incidents_continue() {
 }
 
 pub fn assert_continued(recording: &Recording) {
+    let scrape = assert_continued_after_kill(recording);
+    assert!(scrape.pongs("198.19.3.2") > Some(190), "counters go on");
+}
+
+/// Checks all that outlasts a kill, and returns a scrape of the new monitor.
+pub fn assert_continued_after_kill(recording: &Recording) -> Scrape {
     let net = Net::new();
     let files = folder();
     let config = copy_storage(recording, files.path());
@@ -110,7 +118,6 @@ pub fn assert_continued(recording: &Recording) {
     assert_eq!(behind["events"][0]["behind"], true);
     let scrape = daemon.scrape();
     assert_eq!(alerts(&scrape), alerts(&Scrape::parse(&read("metrics.txt"))));
-    assert!(scrape.pongs("198.19.3.2") > Some(190), "counters go on");
     for complaint in
         ["incident opened", "cannot read", "cannot use", "set aside", "too old", "damaged"]
     {
@@ -118,4 +125,5 @@ pub fn assert_continued(recording: &Recording) {
     }
     net.fleet.ip(&format!("route del blackhole {DEAD_RACK} table local"));
     until_recorded(&messages, &["end rack=r1"]);
+    scrape
 }
