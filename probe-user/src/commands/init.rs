@@ -1,10 +1,11 @@
 //! `heartprobe init`.
 
 use std::{
-    fs::{self, OpenOptions},
+    fs::{self, OpenOptions, Permissions},
     io::{self, Write as _},
+    os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
-    process::ExitCode,
+    process::{Command, ExitCode},
 };
 
 use anyhow::Context as _;
@@ -16,9 +17,13 @@ use super::keygen;
 /// A first configuration. It probes only this machine until the user adds hosts: example addresses would get real pings.
 const CONFIG: &str = include_str!("init/heartprobe.yml");
 
+/// The group of the systemd units.
+const GROUP: &str = "heartprobe";
+
 /// Write a first configuration and a key for the fleet
 ///
 /// The key is the file named key beside the configuration. Existing files are never overwritten.
+/// Only its owner and the group heartprobe can read the configuration, because it may hold secrets.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe init
@@ -67,9 +72,15 @@ fn create(config_file: &Path) -> anyhow::Result<String> {
     Ok(format!("{what} {}", key.display()))
 }
 
-/// Writes a new file.
+/// Writes a new file that only its owner and the units' group can read.
 fn write_new(path: &Path, text: &str) -> io::Result<()> {
-    let mut file = OpenOptions::new().write(true).create_new(true).open(path)?;
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+    // The static program cannot look up a group itself. Without the group, or the right to use it,
+    // the file stays private.
+    let changed = Command::new("chgrp").args(["--", GROUP]).arg(path).output();
+    if changed.is_ok_and(|output| output.status.success()) {
+        file.set_permissions(Permissions::from_mode(0o640))?;
+    }
     let written = file.write_all(text.as_bytes());
     if written.is_err() {
         // Half a file would make the next attempt fail.
@@ -89,6 +100,7 @@ mod tests {
         assert!(create(&file).unwrap().starts_with("created "));
         let config = crate::features::load_config(&file).unwrap();
         assert!(config.keyed);
+        assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o027, 0);
         assert_eq!(config.targets.len(), 1);
 
         let key = fs::read(file.with_file_name("key")).unwrap();

@@ -190,6 +190,23 @@ fn package_takes_over_the_files_of_init() {
 }
 
 #[test]
+fn configuration_is_private_after_an_installation_and_after_an_upgrade() {
+    require_root!();
+    let net = Net::new();
+    let modes = Machine::start(&net.monitor).succeed(
+        "umask 022
+        config=/etc/heartprobe/heartprobe.yml
+        sudo apt install './target/package/heartprobe_*.deb' >/dev/null 2>&1
+        stat -c '%a %U %G' $config
+        chown root: $config
+        chmod 644 $config
+        sudo apt install './target/package/heartprobe_*.deb' >/dev/null 2>&1
+        stat -c '%a %U %G' $config",
+    );
+    assert_eq!(modes, "640 root heartprobe\n".repeat(2));
+}
+
+#[test]
 fn alerting_page_leads_to_a_message() {
     /// What the reader has before: a monitor, and a Prometheus that knows no Alertmanager.
     const INSTALLED: &str = "

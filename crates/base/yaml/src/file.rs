@@ -29,6 +29,12 @@ pub fn load_file<T>(
             let mut what = format!("cannot read the configuration: {error}");
             if error.kind() == io::ErrorKind::NotFound {
                 what = format!("{what}; {advice}");
+            } else if error.kind() == io::ErrorKind::PermissionDenied {
+                what = format!(
+                    "{what}; use sudo, or let heartprobe's units read it: \
+                     sudo chgrp heartprobe {0} && sudo chmod g+r {0}",
+                    path.display()
+                );
             }
             problems.add(Place::default(), Path::Top, what);
             None
