@@ -3,6 +3,7 @@
 
 # The fleet's key, the same on this monitor and all hosts; create one with: heartprobe keygen --out key
 # File names are relative to this file. Without a key anyone can answer for a host.
+# Services and jobs need a key, unless you write `keys: none`.
 #keys:
 #  current: key
 #  previous: old-key       # also accepted, while the fleet changes its key

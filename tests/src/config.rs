@@ -48,8 +48,17 @@ pub fn raw_engine() -> String {
     env::var(ENGINE).unwrap_or_else(|_| "af-xdp".into())
 }
 
+/// Returns the text of a configuration file: with the engine under test, and with `keys: none`
+/// if it has services or jobs but no key, as the hosts of most tests do.
+pub(crate) fn complete(config: &str) -> String {
+    let has_keys = config.lines().any(|line| line.starts_with("keys:"));
+    let takes_reports = config.contains("services") || config.contains("jobs");
+    let keys = if takes_reports && !has_keys { "\nkeys: none\n" } else { "" };
+    with_engine(config) + keys
+}
+
 /// Adds the engine under test to a configuration, unless it names one or raw frames cannot reach its targets.
-pub(crate) fn with_engine(config: &str) -> String {
+fn with_engine(config: &str) -> String {
     let is_decided =
         ["engine:", "xdp: off", "127.0.0.", "\"::1\""].iter().any(|text| config.contains(text));
     match env::var(ENGINE) {

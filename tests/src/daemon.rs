@@ -185,7 +185,7 @@ impl<'net> Daemon<'net> {
         has_storage: bool,
     ) -> Self {
         let file = folder.path().join("heartprobe.yml");
-        fs::write(&file, config::with_engine(config)).expect("the folder is ours");
+        fs::write(&file, config::complete(config)).expect("the folder is ours");
         monitor::add_arguments(&mut program, &file, has_storage.then(|| folder.path()));
         let process = Process::start(namespace, &mut program);
         Self { namespace, process, folder }
@@ -358,7 +358,7 @@ impl<'net> Daemon<'net> {
 
     /// Replaces its configuration, and does not tell it.
     pub fn configure(&self, config: &str) {
-        self.write("heartprobe.yml", &config::with_engine(config));
+        self.write("heartprobe.yml", &config::complete(config));
     }
 
     /// Writes a file beside its configuration.

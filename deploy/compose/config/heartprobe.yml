@@ -1,7 +1,7 @@
 # The monitor's configuration: docs/reference/configuration.md
 # After a change, restart the container.
 
-# For agents, put the fleet's key beside this file, readable by user 65532.
+# For agents and jobs, put the fleet's key beside this file, readable by user 65532.
 #keys: {current: key}
 
 # With the profile archive, put HEARTPROBE_WRITER_PASSWORD into a file likewise.

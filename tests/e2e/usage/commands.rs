@@ -360,7 +360,7 @@ fn check_config_and_run_accept_the_same_files() {
     assert!(said.contains("2.3 GB"), "a host's month: {said}");
     assert!(said.contains("42 for 1 group, 4335 for 255 targets"), "{said}");
     assert!(!said.contains("confirmation"), "{said}");
-    let beating = "groups: [{name: a, pings: off, session_timeout: 15s, services: [agent, {name: backup, session_timeout: 26h, beat_interval: 1h}], targets: [laptop-1, laptop-2]}]";
+    let beating = "keys: none\ngroups: [{name: a, pings: off, session_timeout: 15s, services: [agent, {name: backup, session_timeout: 26h, beat_interval: 1h}], targets: [laptop-1, laptop-2]}]";
     let said = String::from_utf8_lossy(&check(beating).stdout).into_owned();
     let has_line = |words: &[&str]| {
         let fits = |line: &str| line.split_whitespace().eq(words.iter().copied());

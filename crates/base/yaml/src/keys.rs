@@ -83,6 +83,27 @@ pub fn format(key: [u8; 16]) -> String {
     format!("{:032x}\n", u128::from_be_bytes(key))
 }
 
+/// What a configuration says about the fleet's keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FleetKeys {
+    /// The current and the previous key, or the current key twice.
+    Set([Key; 2]),
+    /// `keys: none`: the fleet has no key on purpose.
+    Declined,
+    /// The configuration does not mention keys.
+    Missing,
+}
+
+impl FleetKeys {
+    /// Returns the keys, if there are any.
+    pub const fn get(self) -> Option<[Key; 2]> {
+        match self {
+            Self::Set(keys) => Some(keys),
+            Self::Declined | Self::Missing => None,
+        }
+    }
+}
+
 crate::keys!(KeyFiles: current, previous);
 
 /// Reads a `keys` mapping. Returns the current and the previous key, or the current key twice.
@@ -96,6 +117,18 @@ pub fn read_keys(field: &Field<'_>) -> Option<[Key; 2]> {
     let previous = read_file(&files.previous);
     let current = read_file(&files.current)?;
     Some([current, previous.unwrap_or(current)])
+}
+
+/// Reads the fleet's `keys`, which may also be the word `none`.
+pub fn read_fleet_keys(field: &Field<'_>) -> FleetKeys {
+    if !field.is_text() {
+        return read_keys(field).map_or(FleetKeys::Missing, FleetKeys::Set);
+    }
+    if field.text() != Some("none") {
+        // The text is not quoted, because it may be the key itself.
+        field.report("expected {current: FILE}, or none for a fleet without a key");
+    }
+    FleetKeys::Declined
 }
 
 /// Returns a new key in the format of key files.

@@ -247,6 +247,10 @@ impl SimulateArgs {
         let rules = self.rules()?;
         let flap = self.flap(&rules)?;
         let mut top = self.with.clone();
+        // The simulated hosts sign with the all-zero key.
+        if !top.iter().any(|line| line.starts_with("keys:")) {
+            top.push("keys: none".to_owned());
+        }
         let [interval, timeout, late_after] = [rules.interval, rules.timeout, rules.late_after]
             .map(|nanos| show_duration(Duration::from_nanos(nanos)));
         let probe = &self.probe;

@@ -11,7 +11,7 @@ use heartprobe_yaml::{
     self as yaml, Field,
     interfaces::read_interfaces,
     keys,
-    keys::read_keys,
+    keys::read_fleet_keys,
     problem::{Errors, Place, Problems},
 };
 use probe_common::siphash::Key;
@@ -122,7 +122,7 @@ pub fn parse(source: &[u8], folder: &path::Path, problems: &mut Problems) -> Opt
     // An empty file has no place of its own.
     let start = top.place.max(Place { line: 1, column: 1 });
     let top = TopKeys::read(&top)?;
-    let keys = read_keys(&top.keys);
+    let keys = read_fleet_keys(&top.keys).get();
     let socket = match read_name(&top.socket) {
         // Helm and Ansible turn `off` into `false`.
         Some("off" | "false") => None,

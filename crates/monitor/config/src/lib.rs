@@ -46,7 +46,7 @@ use heartprobe_yaml::{
     file::load_file,
     interfaces::read_interfaces,
     keys,
-    keys::read_keys,
+    keys::{FleetKeys, read_fleet_keys},
     problem::{Path, Problems},
     section::mapping_with_hint,
 };
@@ -88,6 +88,8 @@ pub struct Config {
     pub keys: [Key; 2],
     /// Whether there is a key at all; without, `keys` are the all-zero key.
     pub keyed: bool,
+    /// Whether the file says `keys: none`.
+    pub declines_key: bool,
     /// How beats are received.
     pub beats: Beats,
     /// The cluster that the monitor belongs to, if it does.
@@ -121,7 +123,24 @@ keys!(MetricsKeys: detail);
 /// All that is wrong with it, a line each.
 pub fn load(path: &path::Path, sections: &[Section]) -> Result<Config, Errors> {
     let create = format!("create one with: heartprobe init --config.file {}", path.display());
-    load_file(path, &create, |text, folder, problems| parse(text, folder, sections, problems))
+    load_file(path, &create, |text, folder, problems| {
+        let config = parse(text, folder, sections, problems)?;
+        // An unreadable key has its own error.
+        if problems.len() == 0 && config.takes_reports() && !config.keyed && !config.declines_key {
+            problems.add(Place { line: 1, column: 1 }, "keys", missing_key(folder));
+        }
+        Some(config)
+    })
+}
+
+/// Returns the error for a configuration that would believe anybody's reports.
+fn missing_key(folder: &path::Path) -> String {
+    format!(
+        "missing; without a key, anybody can report the failure of a service or job. Create one \
+         with `heartprobe keygen --out {}`, copy it to the hosts, and add `keys: {{current: key}}`. \
+         To do without a key, add `keys: none`",
+        folder.join("key").display()
+    )
 }
 
 /// Reads a configuration whose key files are relative to `folder`. It can be relied on only if there are no problems.
@@ -143,7 +162,8 @@ pub fn parse(
     let file = Field::top(&node, folder, problems);
     let top = TopKeys::of(&file);
     let xdp = top.xdp.word(&XDP_WORDS).unwrap_or(Some(HookChoice::Auto));
-    let keys = read_keys(&top.keys);
+    let fleet_keys = read_fleet_keys(&top.keys);
+    let keys = fleet_keys.get();
     let cluster = ClusterConfig::read(&top.cluster, keys);
     let mut groups = Groups::new();
     if let Some(cluster) = &cluster {
@@ -162,6 +182,7 @@ pub fn parse(
         trace: top.trace.switch().unwrap_or(true),
         keys: keys.unwrap_or_default(),
         keyed: keys.is_some(),
+        declines_key: fleet_keys == FleetKeys::Declined,
         beats: Beats::read(&top.services).unwrap_or_default(),
         cluster,
         detail: MetricsKeys::read(&top.metrics).and_then(|keys| keys.detail.word(&Detail::WORDS)),
@@ -234,16 +255,25 @@ impl Config {
 
     /// Returns whether it has no key although it trusts signed messages. ICMP, STAMP, TCP and HTTP probes need none.
     pub fn lacks_key(&self) -> bool {
-        let is_signed =
-            |class: &Class| class.probe == Probe::Heartprobe || !class.services.is_empty();
+        let is_signed = |class: &Class| class.probe == Probe::Heartprobe;
         let may_be_signed = |source: &Arc<TargetSource>| {
             source.rules.settings.is_signed() || !source.rules.overrides.is_empty()
         };
         !self.keyed
-            && (self.beats.adopt > 0
-                || self.features.expect_beats()
+            && (self.takes_reports()
                 || self.classes.iter().any(is_signed)
                 || self.sources.iter().any(may_be_signed))
+    }
+
+    /// Returns whether services or jobs report to it, or may once a source lists their hosts.
+    fn takes_reports(&self) -> bool {
+        let may_have_services = |source: &Arc<TargetSource>| {
+            source.rules.settings.has_services() || source.rules.overrides.have_services()
+        };
+        self.beats.adopt > 0
+            || self.features.expect_beats()
+            || self.classes.iter().any(|class| !class.services.is_empty())
+            || self.sources.iter().any(may_have_services)
     }
 
     /// Returns how many services its targets have.

@@ -55,6 +55,11 @@ impl Overrides {
         self.list.is_empty()
     }
 
+    /// Returns whether some override lists a service.
+    pub(super) fn have_services(&self) -> bool {
+        self.list.iter().any(|entry| entry.settings.has_services())
+    }
+
     /// Reads a list of overrides.
     pub(super) fn read(field: &Field<'_>) -> Self {
         let mut overrides = Self::default();

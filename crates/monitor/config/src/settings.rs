@@ -219,9 +219,14 @@ impl ProbeSettings {
         (class, self.port_for(probe))
     }
 
-    /// Returns whether pings or beats carry the fleet's signature.
+    /// Returns whether pings carry the fleet's signature.
     pub(super) fn is_signed(&self) -> bool {
-        self.probe.or(Probe::default()) == Probe::Heartprobe || self.services.value.is_some()
+        self.probe.or(Probe::default()) == Probe::Heartprobe
+    }
+
+    /// Returns whether these settings list a service.
+    pub(super) fn has_services(&self) -> bool {
+        self.services.value.as_ref().is_some_and(|services| !services.is_empty())
     }
 
     /// Returns the settings of `probe: http` or `probe: tls`.

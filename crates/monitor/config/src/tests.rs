@@ -70,6 +70,38 @@ fn key_is_missed_only_for_signed_messages() {
 }
 
 #[test]
+fn services_need_a_key_or_the_word_none() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("heartprobe.yml");
+    fs::write(folder.path().join("key"), "1".repeat(32)).unwrap();
+    let errors = |text: String| {
+        fs::write(&file, text).unwrap();
+        load(&file, &[]).err().map(|errors| errors.to_string())
+    };
+    let list = "file_sd_configs: [{files: [hosts.json]}]";
+    let with_services = "overrides: [{match: 192.0.2.1, services: [db]}]";
+    for (top, group, is_refused) in [
+        ("", "targets: [192.0.2.1]".to_owned(), false),
+        ("", format!("services: [], {list}, overrides: [{{match: a, interval: 9s}}]"), false),
+        ("", "services: [db], targets: [192.0.2.1]".to_owned(), true),
+        ("", format!("targets: [192.0.2.1], {with_services}"), true),
+        ("", format!("{list}, {with_services}"), true),
+        ("defaults: {services: [db]}", list.to_owned(), true),
+        ("services: {auto: on}", "targets: [192.0.2.1]".to_owned(), true),
+    ] {
+        let config = format!("{top}\ngroups: [{{name: a, {group}}}]\n");
+        let error = errors(config.clone());
+        assert_eq!(error.is_some(), is_refused, "{config}{error:?}");
+        assert!(error.is_none_or(|error| error.contains("heartprobe keygen --out")));
+        assert_eq!(errors(format!("{config}keys: none")), None);
+        assert_eq!(errors(format!("{config}keys: {{current: key}}")), None);
+    }
+    let key = "0123456789abcdef0123456789abcdef";
+    let error = errors(format!("keys: {key}\ngroups: [{{name: a, {list}}}]")).unwrap();
+    assert!(error.contains("expected {current: FILE}") && !error.contains(key), "{error}");
+}
+
+#[test]
 fn complete_example_is_read() {
     let config = read(DESIGN).unwrap();
     assert_eq!(config.xdp, Some(HookChoice::Auto));

@@ -105,7 +105,7 @@ fn feature_config(config: &Config) -> FeatureConfig {
 }
 
 fn warn_of_missing_key(config: &Config) {
-    if config.lacks_key() {
+    if config.lacks_key() && !config.declines_key {
         tracing::warn!(
             "no keys in the configuration: with the all-zero key, anyone can answer for a host; create one with: heartprobe keygen --out key, and add to the configuration: keys: {{current: key}}"
         );

@@ -27,7 +27,7 @@ fn list(folder: &Path, group: &str, hosts: &[(&str, &str)]) {
 
 fn check_config(folder: &Path, config: &str) -> String {
     let file = folder.join("checked.yml");
-    fs::write(&file, config).unwrap();
+    fs::write(&file, format!("keys: none\n{config}")).unwrap();
     let output = heartprobe()
         .args(["check-config", "--no-dns", "--config.file"])
         .arg(file)

@@ -37,6 +37,7 @@ pub fn write_config(folder: &Path, scenario: &Scenario, groups: GroupSettings) {
         // eBPF and path tracing need a real kernel.
         "xdp": "off",
         "trace": "off",
+        "keys": "none",
         "topology": ["site", "rack"],
         "incidents": {"resolve_after": format!("{}s", settings.resolve_after)},
         "groups": names.map(|name| group(name, groups)).collect::<Value>(),

@@ -84,7 +84,7 @@ impl ReloadWorld {
 
     pub(super) fn reload(&mut self, stage: &ReloadStage, now: Moment) {
         let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, &stage.config).unwrap();
+        std::fs::write(&file, format!("keys: none\n{}", stage.config)).unwrap();
         let mut config = config::load(file.path(), &[]).unwrap();
         let resolve = |name: &str| {
             let at = HOSTS.iter().position(|host| *host == name)?;
