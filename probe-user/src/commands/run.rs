@@ -121,8 +121,8 @@ pub struct RunArgs {
     #[arg(long = "web.config.file", value_name = "FILE")]
     web_config: Option<PathBuf>,
 
-    /// Allow every client with read access to make changes, such as maintenance [default: only clients on this machine, and
-    /// operators]
+    /// Allow every client with read access to make changes, such as maintenance [default: only operators, or without users
+    /// root, the monitor's user and its group on this machine]
     #[arg(long = "web.enable-lifecycle")]
     allows_changes: bool,
 

@@ -4,11 +4,13 @@ use std::{
     fs,
     io::{self, Read as _, Write as _},
     net::{TcpListener, TcpStream},
-    process::Output,
+    os::unix::{fs::chown, process::CommandExt as _},
+    process::{Command, Output},
     thread,
 };
 
 use heartprobe_tests::{
+    balanced::until_listening,
     browser::Browser,
     config::{after, fleet},
     daemon::{Daemon, State, folder, heartprobe},
@@ -45,7 +47,7 @@ fn prometheus_and_people_need_their_password() {
     };
     let identity = write("identity.pem", IDENTITY);
     let web = write("web.yml", WEB);
-    let mut promtool = std::process::Command::new("promtool");
+    let mut promtool = Command::new("promtool");
     let checked = promtool.args(["check", "web-config"]).arg(&web).output();
     let checked = checked.unwrap();
     assert!(checked.status.success(), "Prometheus reads it: {checked:?}");
@@ -143,4 +145,100 @@ fn page_works_below_a_path_without_its_last_slash() {
     open("/heartprobe/monitor", "/heartprobe/monitor");
     open("/heartprobe?state=dead", "/heartprobe/?state=dead");
     browser.until(&format!("document.body.innerText.includes('{HOST}')"));
+}
+
+/// The user and group IDs of accounts in the tests of changes.
+const MONITOR_ID: u32 = 998;
+const ANN_ID: u32 = 1000;
+const NOBODY_ID: u32 = 65534;
+
+/// Sets maintenance as this account, and returns the error if it is refused.
+fn change_as(net: &Net, id: u32) -> Result<(), String> {
+    let mut command = heartprobe();
+    command.args(["maintenance", "add", HOST, "--for", "1h", "--reason", "test"]).uid(id).gid(id);
+    let output = net.monitor.enter(|| command.output()).unwrap();
+    if output.status.success() {
+        return Ok(());
+    }
+    Err(String::from_utf8_lossy(&output.stderr).into_owned())
+}
+
+#[test]
+fn only_root_the_monitors_user_and_its_group_make_changes() {
+    require_root!("unshare", "setpriv");
+    let net = Net::new();
+    let etc = folder();
+    let passwd = format!(
+        "heartprobe:x:{MONITOR_ID}:{MONITOR_ID}::/:\nann:x:{ANN_ID}:{ANN_ID}::/:\n\
+         nobody:x:{NOBODY_ID}:{NOBODY_ID}::/:\n"
+    );
+    fs::write(etc.path().join("passwd"), passwd).unwrap();
+    let set_members = |members: &str| {
+        let group = format!("heartprobe:x:{MONITOR_ID}:{members}\n");
+        fs::write(etc.path().join("group"), group).unwrap();
+    };
+    set_members("");
+    // Only the monitor's mount namespace has these accounts.
+    let script = format!(
+        "mount --bind $0/passwd /etc/passwd && mount --bind $0/group /etc/group && exec setpriv \
+         --reuid {MONITOR_ID} --regid {MONITOR_ID} --clear-groups --pdeathsig KILL \"$@\""
+    );
+    let mut program = Command::new("unshare");
+    program.args(["--mount", "sh", "-c", &script]).arg(etc.path()).arg(heartprobe().get_program());
+    let files = folder();
+    chown(files.path(), Some(MONITOR_ID), None).unwrap();
+    let _daemon = Daemon::run_by_in(program, files, &net.monitor, &fleet(&[HOST]));
+
+    let refusal = change_as(&net, ANN_ID).unwrap_err();
+    let expected = "only root, the user heartprobe and members of the group heartprobe can make \
+                    changes, on the monitor itself, and this request is from the user ann";
+    assert!(refusal.contains(expected), "{refusal}");
+    set_members("ann");
+    for id in [0, MONITOR_ID, ANN_ID] {
+        assert_eq!(change_as(&net, id), Ok(()), "{id}");
+    }
+    assert!(change_as(&net, NOBODY_ID).unwrap_err().contains("from the user nobody"));
+}
+
+#[test]
+fn accounts_outside_the_monitors_user_namespace_make_no_changes() {
+    require_root!("unshare");
+    let net = Net::new();
+    // The monitor's own ID is the one that the kernel shows for every unmapped account.
+    let mut program = Command::new("unshare");
+    program.arg(format!("--map-user={NOBODY_ID}")).arg(heartprobe().get_program());
+    let _daemon = Daemon::run_by(program, &net.monitor, &fleet(&[HOST]));
+    let refusal = change_as(&net, ANN_ID).unwrap_err();
+    assert!(refusal.contains("from no known local account"), "{refusal}");
+}
+
+#[test]
+fn plain_reverse_proxy_passes_on_no_changes() {
+    require_root!("nginx", "curl");
+    let net = Net::new();
+    let _daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
+    let files = folder();
+    let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
+    let temporary = temporary.map(|kind| format!("{kind}_temp_path {kind};")).concat();
+    let config = format!(
+        "user nobody nogroup; daemon off; pid nginx.pid; error_log stderr; events {{}}
+         http {{
+           access_log off; {temporary}
+           server {{ listen 127.0.0.1:8080; location / {{ proxy_pass http://127.0.0.1:9862; }} }}
+         }}"
+    );
+    let file = files.path().join("nginx.conf");
+    fs::write(&file, config).unwrap();
+    let mut nginx = Command::new("nginx");
+    nginx.arg("-c").arg(file).arg("-p").arg(files.path());
+    let nginx = Process::start(&net.monitor, &mut nginx).with_children();
+    until_listening(&net.monitor, ([127, 0, 0, 1], 8080).into(), &nginx);
+
+    let status = |method: &str, url: &str| {
+        let flags = ["-s", "-o", "/dev/null", "-w", "%{http_code}", "--noproxy", "*"];
+        net.monitor.run("curl", &[&flags[..], &["-X", method, url]].concat())
+    };
+    assert_eq!(status("GET", "http://127.0.0.1:8080/api/v1/summary"), "200");
+    assert_eq!(status("PUT", "http://127.0.0.1:8080/api/v1/actions/hold"), "403");
+    assert_eq!(status("PUT", "http://127.0.0.1:9862/api/v1/actions/hold"), "200");
 }

@@ -4,7 +4,7 @@ use std::{
     collections::HashSet,
     future::pending,
     io,
-    net::IpAddr,
+    net::SocketAddr,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
@@ -18,23 +18,26 @@ use axum::{
     middleware::Next,
     response::{IntoResponse, Response},
 };
+use heartprobe_os::threads;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
-    sync::watch,
+    sync::{Semaphore, watch},
 };
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
 use super::{
+    accounts::Accounts,
     alt_names::{self, AltName},
     passwords::Users,
+    socket_owner,
 };
 use crate::problem::Problem;
 
 /// The current access rules. A server checks them for each connection and each request.
 pub type CurrentAccess = watch::Receiver<Arc<WebAccess>>;
 
-/// What the server requires of its clients, and adds to its answers. By default everybody can read, and only clients on this
-/// machine can change something.
+/// What the server requires of its clients, and adds to its answers. By default everybody can read,
+/// and only some local accounts can make changes.
 #[derive(Default)]
 pub struct WebAccess {
     /// How connections are encrypted; `None`: they are not.
@@ -95,9 +98,9 @@ pub(super) struct ConnectionState {
 #[derive(Clone)]
 pub struct Client {
     /// The client's address.
-    pub address: IpAddr,
+    pub address: SocketAddr,
     /// The local address that the client connected to.
-    pub server: IpAddr,
+    pub server: SocketAddr,
     /// The access rules at the start of the connection.
     pub access: CurrentAccess,
     /// What the server knows of the connection.
@@ -138,10 +141,9 @@ pub(super) async fn guard(
         let detail = "the page of another site cannot change something".to_owned();
         Some(Problem(StatusCode::FORBIDDEN, detail).into_response())
     } else {
-        let is_local = is_local(&client, request.headers());
-        let user =
-            access.users.authenticate(authorization, client.address, || client.suspect(true)).await;
-        access.refusal(user, is_change, is_local)
+        let address = client.address.ip();
+        let user = access.users.authenticate(authorization, address, || client.suspect(true)).await;
+        access.refusal(user, is_change, &client, request.headers()).await
     };
     client.suspect(refusal.is_some());
     let mut answer = match refusal {
@@ -178,13 +180,45 @@ fn is_of_other_site(headers: &HeaderMap) -> bool {
     })
 }
 
-/// Returns whether the client is a local program, and not a proxy or a browser, which relay the requests of others.
+/// Returns whether the client is on this machine, and does not say that it relays a request, as
+/// browsers and some proxies do.
 fn is_local(client: &Client, headers: &HeaderMap) -> bool {
     let asks_for_others = ["forwarded", "x-forwarded-for", "via", "origin"]
         .iter()
         .any(|name| headers.contains_key(*name));
-    let is_here = client.address == client.server || client.address.to_canonical().is_loopback();
+    let address = client.address.ip();
+    let is_here = address == client.server.ip() || address.to_canonical().is_loopback();
     is_here && !asks_for_others
+}
+
+/// Returns why a client without a user name may not make changes; `None` if it may. Being local is
+/// not enough, because a reverse proxy is local too.
+async fn account_refusal(client: &Client, headers: &HeaderMap) -> Option<Problem> {
+    /// Every client can cause a search of the kernel's sockets, so few run at once.
+    static SEARCHES: Semaphore = Semaphore::const_new(2);
+
+    let is_local = is_local(client, headers);
+    let address = client.address;
+    let server = client.server;
+    let check = move || {
+        let accounts = Accounts::read();
+        let owner = if is_local { socket_owner::find(address, server) } else { Ok(None) };
+        let origin = match owner {
+            Ok(Some(uid)) if accounts.may_change(uid) => return None,
+            Ok(Some(uid)) => format!("this request is from the user {}", accounts.name(uid)),
+            Ok(None) => "this request is from no known local account".to_owned(),
+            Err(error) => format!("the account of this request is unknown: reading /proc: {error}"),
+        };
+        Some(format!(
+            "only {} can make changes, on the monitor itself, and {origin}; use sudo there, \
+             or name operators in --web.config.file",
+            accounts.permitted()
+        ))
+    };
+    match threads::run_in_turn(&SEARCHES, check).await {
+        Ok(refusal) => refusal.map(|detail| Problem(StatusCode::FORBIDDEN, detail)),
+        Err(error) => Some(Problem(StatusCode::SERVICE_UNAVAILABLE, error.to_string())),
+    }
 }
 
 impl WebAccess {
@@ -194,27 +228,30 @@ impl WebAccess {
     }
 
     /// Returns the answer to a request of this user that is refused; `None` if it is allowed.
-    fn refusal(&self, user: Option<String>, is_change: bool, is_local: bool) -> Option<Response> {
+    async fn refusal(
+        &self,
+        user: Option<String>,
+        is_change: bool,
+        client: &Client,
+        headers: &HeaderMap,
+    ) -> Option<Response> {
         if user.is_none() && !self.users.is_empty() {
             let detail = "a valid user name and password are required".to_owned();
             let basic = [(header::WWW_AUTHENTICATE, "Basic realm=\"heartprobe\"")];
             return Some((basic, Problem(StatusCode::UNAUTHORIZED, detail)).into_response());
         }
-        let may_change = match &user {
-            Some(user) => self.operators.contains(user),
-            None => is_local,
-        };
-        if !is_change || may_change || self.allows_changes {
+        if !is_change || self.allows_changes {
             return None;
         }
-        let detail = match user {
-            Some(user) => format!(
-                "{user} can only read; to let this user change something, add the name to operators in --web.config.file"
-            ),
-            None => "only clients on the monitor itself can change something; to allow it to others, name operators in \
-                     --web.config.file, or start the monitor with --web.enable-lifecycle"
-                .to_owned(),
+        let Some(user) = user else {
+            return account_refusal(client, headers).await.map(Problem::into_response);
         };
+        if self.operators.contains(&user) {
+            return None;
+        }
+        let detail = format!(
+            "{user} can only read; to let this user change something, add the name to operators in --web.config.file"
+        );
         Some(Problem(StatusCode::FORBIDDEN, detail).into_response())
     }
 }
@@ -238,14 +275,23 @@ mod tests {
         }
     }
 
+    fn client(address: &str) -> Client {
+        Client {
+            address: SocketAddr::new(address.parse().unwrap(), 40_000),
+            server: ([10, 0, 0, 1], 9862).into(),
+            access: watch::channel(Arc::default()).1,
+            state: Arc::default(),
+        }
+    }
+
     async fn status(access: &WebAccess, credentials: Option<&str>, change: bool) -> u16 {
         let authorization = credentials.map(|credentials| {
             let encoded = BASE64_STANDARD.encode(credentials);
             HeaderValue::from_str(&format!("Basic {encoded}")).unwrap()
         });
-        let client = [192, 0, 2, 1].into();
-        let user = access.users.authenticate(authorization, client, || {});
-        let refusal = access.refusal(user.await, change, false);
+        let client = client("192.0.2.1");
+        let user = access.users.authenticate(authorization, client.address.ip(), || {}).await;
+        let refusal = access.refusal(user, change, &client, &HeaderMap::new()).await;
         refusal.map_or(200, |refusal| refusal.status().as_u16())
     }
 
@@ -272,9 +318,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn without_users_only_this_machine_changes_something() {
+    async fn remote_changes_are_refused_without_users() {
         let mut access = WebAccess::default();
-        assert!(access.refusal(None, true, true).is_none());
         assert_eq!(status(&access, None, true).await, 403);
         assert_eq!(status(&access, None, false).await, 200);
         access.allows_changes = true;
@@ -305,17 +350,11 @@ mod tests {
     #[test]
     fn only_programs_of_this_machine_are_local() {
         let request = |address: &str, header: Option<&str>| {
-            let client = Client {
-                address: address.parse().unwrap(),
-                server: [10, 0, 0, 1].into(),
-                access: watch::channel(Arc::default()).1,
-                state: Arc::default(),
-            };
             let header = header.map(|name| {
                 let name = header::HeaderName::from_bytes(name.as_bytes()).unwrap();
                 (name, HeaderValue::from_static("192.0.2.1"))
             });
-            is_local(&client, &header.into_iter().collect())
+            is_local(&client(address), &header.into_iter().collect())
         };
         assert!(request("127.0.0.1", None));
         assert!(request("::ffff:127.0.0.1", None));

@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 pub mod access;
+mod accounts;
 mod alt_names;
 mod authorities;
 pub mod bind;
@@ -21,6 +22,7 @@ pub mod problem;
 mod proxy;
 pub mod server;
 pub mod server_config;
+mod socket_owner;
 pub mod tls;
 pub mod x509;
 

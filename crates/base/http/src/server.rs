@@ -82,14 +82,13 @@ pub async fn serve(
             // Lets the accepted connections run, so that a flood of new ones cannot close them unread.
             yield_now().await;
         }
-        let Ok((stream, client)) = accepted else {
+        let Ok((stream, address)) = accepted else {
             sleep(RETRY_INTERVAL).await;
             continue;
         };
         let stream = ClientStream::new(stream);
         let state = stream.state.clone();
-        let address = client.ip();
-        let server = stream.stream.local_addr().map_or(address, |at| at.ip());
+        let server = stream.stream.local_addr().unwrap_or(address);
         let router = router.clone();
         let watcher = graceful.watcher();
         let tls = access.borrow().tls.clone();
@@ -104,7 +103,7 @@ pub async fn serve(
                 Err(_) => {}
             }
         });
-        connections.push(Connection { address, state, task });
+        connections.push(Connection { address: address.ip(), state, task });
     }
     drop(listener);
     let _ = timeout(GRACE, graceful.shutdown()).await;

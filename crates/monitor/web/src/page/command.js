@@ -12,7 +12,7 @@ const DEFAULT_PORT = '9862';
  * @returns {HTMLElement}
  */
 export function maintenanceCommand(hosts) {
-    // By default only local clients may set maintenance, so a remote address would be refused.
+    // By default only local accounts may set maintenance, so a remote address would be refused.
     const needsUrl = ['127.0.0.1', 'localhost', '[::1]'].includes(location.hostname) && location.port !== DEFAULT_PORT;
     const url = document.baseURI.replace(/\/$/, '');
     const words = [...hosts, '--until-up', '--reason', 'repair', ...(needsUrl ? ['--url', url] : [])];
