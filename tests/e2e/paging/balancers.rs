@@ -450,6 +450,9 @@ groups: [{{name: web, labels: {{port: '{port}'}}, targets: [{}]}}]",
     assert_eq!(statuses("?passing=false"), ["critical", "passing", "passing"]);
     hosts[1].now(silent());
     daemon.until_state(HOSTS[1], State::Dead);
+    assert_eq!(statuses(""), ["critical", "passing", "passing"], "the first stays out");
+    hosts[2].now(silent());
+    daemon.until_state(HOSTS[2], State::Dead);
     for query in ["", "?passing=1"] {
         assert_eq!(statuses(query), ["passing"; 3]);
     }
@@ -497,8 +500,13 @@ fn dns_answers_with_healthy_hosts_and_never_with_none() {
     until(&HOSTS[1..]);
     // Two of three are more than it may leave out.
     machines[1].die();
+    daemon.until_logged("at_most 30% of group web is reached");
+    daemon.holds(HOSTS[1], State::Dead, 2);
+    assert_eq!(resolve(&net, "web").unwrap(), HOSTS[1..], "the first stays out");
+    machines[2].die();
     until(&HOSTS);
     machines[1].recover(&net, HOSTS[1]);
+    machines[2].recover(&net, HOSTS[2]);
     until(&HOSTS[1..]);
 }
 

@@ -16,11 +16,13 @@ use axum::{
 };
 use heartprobe_fleet::{Fleet, Target, label_texts};
 use heartprobe_live::{
+    events::Subject,
     overview::{Overview, SubjectReading},
     snapshot::Live,
 };
 use heartprobe_os::threads;
 use heartprobe_values::duration;
+use heartprobe_verdicts::verdict::State;
 use serde_json::{Value, json};
 use tokio::{
     sync::broadcast::error::RecvError,
@@ -30,6 +32,7 @@ use tokio::{
 use crate::{
     ActionLimits,
     api::health_status::{as_json, status},
+    decision::drain::{Claim, Health, Match, Pool, PoolHost, Traffic},
 };
 
 /// How long a blocking query waits for a change unless it says otherwise, and at most.
@@ -104,8 +107,9 @@ async fn health(
     let passing = query.get(PASSING).map(|value| value.to_ascii_lowercase());
     let is_filtered = passing.is_some_and(|value| !matches!(&*value, "0" | "f" | "false"));
     search(catalog, group, move |overview, group| {
-        let entries =
-            with_status(members(overview, group).collect()).filter_map(|(reading, status)| {
+        let entries = with_status(overview, members(overview, group).collect())
+            .into_iter()
+            .filter_map(|(reading, status)| {
                 let instance = || Instance::new(&overview.fleet, reading.target);
                 (!is_filtered || status == PASSING)
                     .then(|| instance().health_entry(&reading, status))
@@ -132,7 +136,7 @@ async fn checks(
             let group = overview.fleet.class_of(target).group;
             groups.entry(group).or_default().extend(overview.target(host));
         }
-        let checks = groups.into_values().flat_map(with_status);
+        let checks = groups.into_values().flat_map(|group| with_status(&overview, group));
         let checks = checks.filter(|(_, status)| wanted == "any" || wanted == *status);
         // The values of a whole fleet would take many times the memory of their text.
         let mut body = String::from("[");
@@ -151,17 +155,58 @@ async fn checks(
     answer
 }
 
-/// Gives each target of one group its status. Clients filter by the status themselves, so all have
-/// to pass if too many fail.
-fn with_status(
-    group: Vec<SubjectReading<'_>>,
-) -> impl Iterator<Item = (SubjectReading<'_>, &'static str)> {
-    let failing = group.iter().filter(|reading| status(reading).1 != PASSING);
-    let all_pass = failing.count() > ActionLimits::default().limit(group.len());
-    group.into_iter().map(move |reading| {
-        let status = if all_pass { PASSING } else { status(&reading).1 };
-        (reading, status)
-    })
+/// Gives each target of one group its status. Clients filter by the status themselves, so a target
+/// passes unless a rule with the default limits would drain it.
+fn with_status<'a>(
+    overview: &Overview<'_>,
+    group: Vec<SubjectReading<'a>>,
+) -> Vec<(SubjectReading<'a>, &'static str)> {
+    let mut positions = Vec::new();
+    let mut hosts = Vec::new();
+    for (position, reading) in group.iter().enumerate() {
+        let host = pool_host(overview, reading);
+        if host != PoolHost::default() {
+            positions.push(position);
+            hosts.push((Subject::Target(overview.fleet.id_of(reading.target)), host));
+        }
+    }
+    let pool = Pool {
+        size: group.len(),
+        flapping: group.iter().filter(|reading| reading.is_flapping).count(),
+        is_incomplete: false,
+        hosts: hosts.iter().map(|(subject, host)| (subject, *host)).collect(),
+    };
+    let plan = pool.plan(ActionLimits::default());
+    let mut entries: Vec<_> = group.into_iter().map(|reading| (reading, PASSING)).collect();
+    for (position, placement) in positions.into_iter().zip(plan.placements) {
+        if placement.traffic == Traffic::Off {
+            entries[position].1 = status(&entries[position].0).1;
+        }
+    }
+    entries
+}
+
+/// Describes a host to the [`Pool`]. This API has no memory, so the verdict's age decides the order.
+fn pool_host(overview: &Overview<'_>, reading: &SubjectReading<'_>) -> PoolHost {
+    let matched = Some(Claim::Matched(reading.verdict.since()));
+    let flapping = reading.is_flapping.then_some(Claim::Flapping);
+    let (health, claim) = match reading.verdict.state() {
+        State::Zombie => (Health::Zombie, matched),
+        State::Dead => (Health::Dead, matched),
+        // As `Health::Critical`, it could take the slot of a host that has just become dead.
+        State::Critical => (Health::Unconfirmed, matched),
+        State::Overloaded => (Health::Up, matched),
+        State::Unknown if overview.is_behind_dead_parent(reading.index) => (Health::CutOff, None),
+        State::Unknown | State::Pending => (Health::Unconfirmed, flapping),
+        State::Up => (Health::Up, flapping),
+    };
+    PoolHost {
+        health,
+        claim,
+        in_window: reading.maintenance.is_some(),
+        is_out: claim == Some(Claim::Flapping),
+        matches: if claim == matched { Match::Fresh } else { Match::No },
+    }
 }
 
 /// All targets of a group, whatever their health.

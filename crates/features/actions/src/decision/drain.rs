@@ -176,8 +176,6 @@ pub struct PoolPlan {
     pub placements: Vec<Placement>,
     /// Whether any host is up, or was when it last had a verdict.
     pub may_serve: bool,
-    /// Whether zombies and dead hosts exceed the places.
-    pub is_overrun: bool,
 }
 
 impl Pool<'_> {
@@ -217,7 +215,6 @@ impl Pool<'_> {
             let takes_place = |host: PoolHost| host.rank(exempts) > Some(Rank::DownInWindow);
             free = free.max(self.count(|host| host.is_out && takes_place(host)));
         }
-        let is_overrun = with_rank(Rank::Zombie) + with_rank(Rank::Dead) > free.max(places);
 
         let whole = self.hosts.len() + others;
         let none_up = is_limited && !may_serve;
@@ -260,6 +257,6 @@ impl Pool<'_> {
                 maybe_up -= usize::from(may_be_up);
             }
         }
-        PoolPlan { placements, may_serve, is_overrun }
+        PoolPlan { placements, may_serve }
     }
 }

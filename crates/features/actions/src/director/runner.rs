@@ -163,7 +163,6 @@ impl RuleRunner {
         RuleTargets {
             active: self.verdicts.active().clone(),
             unheard: last.unheard.clone(),
-            overrun: last.overrun.clone(),
             ..RuleTargets::default()
         }
     }

@@ -271,8 +271,7 @@ async fn follow(
     }
 }
 
-/// Returns the addresses in service: all of a group if more have failed than `at_most` allows, or
-/// if none would be left.
+/// Returns the addresses in service, or all of a group if none would be left.
 fn in_service(rule: &ActionRule, fleet: &Fleet, rule_targets: &RuleTargets) -> GroupAddresses {
     let mut groups: HashMap<_, [Vec<IpAddr>; 2]> = HashMap::new();
     for index in RuleCoverage::of(rule, fleet).targets {
@@ -281,9 +280,7 @@ fn in_service(rule: &ActionRule, fleet: &Fleet, rule_targets: &RuleTargets) -> G
         };
         let id = fleet.id_of(target);
         let [serving, out] = groups.entry(id.group.to_lowercase()).or_default();
-        let is_in = rule_targets.overrun.contains(&id.group)
-            || !rule_targets.excludes(&Subject::Target(id));
-        let addresses = if is_in { serving } else { out };
+        let addresses = if rule_targets.excludes(&Subject::Target(id)) { out } else { serving };
         addresses.extend(target.address.map(|at| at.ip()));
     }
     let addresses =

@@ -22,8 +22,6 @@ pub struct RuleTargets {
     /// The targets that have to serve, whatever their verdict. Only for HAProxy's agent check,
     /// because HAProxy remembers that it has drained them.
     pub tolerated: BTreeSet<Subject>,
-    /// The groups whose zombies and dead hosts exceed `at_most`.
-    pub overrun: BTreeSet<Arc<str>>,
     /// Whether the rule was removed.
     pub is_removed: bool,
 }
@@ -37,8 +35,9 @@ impl RuleTargets {
     pub fn is_same(&self, other: &Self) -> bool {
         let fleet = |targets: &Self| targets.fleet.as_ref().map(Arc::as_ptr);
         fleet(self) == fleet(other)
-            && (&self.active, &self.unheard) == (&other.active, &other.unheard)
-            && (&self.tolerated, &self.overrun) == (&other.tolerated, &other.overrun)
+            && self.active == other.active
+            && self.unheard == other.unheard
+            && self.tolerated == other.tolerated
     }
 }
 

@@ -38,7 +38,7 @@ fn changed_rule_records_no_new_drain_for_a_host_that_stays_out() {
 }
 
 #[test]
-fn host_that_dns_lists_again_is_not_called_drained() {
+fn second_death_returns_no_host_to_dns() {
     let mut pool = Pool::new(rule(Action::Dns(crate::DnsZone {
         listen: ([127, 0, 0, 1], 0).into(),
         zone: "hosts.example.org.".parse().unwrap(),
@@ -49,10 +49,9 @@ fn host_that_dns_lists_again_is_not_called_drained() {
     assert_eq!(effects(&pool, 0), ["drained"]);
     pool.set(1, [Dead, Dead]);
     pool.starts(1);
-    for number in [0, 1] {
-        assert_eq!(effects(&pool, number), ["rule act held back by at_most"]);
-    }
-    assert_eq!([0, 1].map(|number| steps(&pool, number)), [vec![Started, Ended], vec![]]);
+    assert_eq!(effects(&pool, 0), ["drained"]);
+    assert_eq!(effects(&pool, 1), ["rule act held back by at_most"]);
+    assert_eq!([0, 1].map(|number| steps(&pool, number)), [vec![Started], vec![]]);
 }
 
 #[test]

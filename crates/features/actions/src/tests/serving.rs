@@ -59,18 +59,6 @@ fn restarting_host_gives_its_place_to_a_window_unless_that_empties_the_group() {
 }
 
 #[test]
-fn restarting_host_does_not_count_as_a_failure_for_dns() {
-    let mut pool = Pool::new(balancer());
-    pool.set(0, [Dead, Dead]);
-    pool.set(1, [Critical, Critical]);
-    assert_eq!(pool.active(20), ["0"]);
-    assert!(pool.targets().overrun.is_empty());
-    pool.set(1, [Dead, Dead]);
-    pool.starts(1);
-    assert_eq!(pool.targets().overrun.len(), 1);
-}
-
-#[test]
 fn places_go_to_zombies_then_to_dead_hosts_then_to_working_ones() {
     let mut rule = balancer();
     rule.states.push(State::Overloaded.into());

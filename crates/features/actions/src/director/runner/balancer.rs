@@ -292,9 +292,6 @@ impl BalancerWatch {
                     targets.tolerated.insert(subject.clone());
                 }
             }
-            if plan.is_overrun {
-                targets.overrun.insert(group);
-            }
         }
         for subject in &decision.ended {
             active.end(subject);

@@ -12,7 +12,7 @@ use heartprobe_time::Moment;
 
 use super::{balancer::BalancerWatch, commands::CommandWatch, view::RuleView};
 use crate::{
-    Action, ActionEvent, ActionRule, Orders, RuleCoverage,
+    ActionEvent, ActionRule, Orders, RuleCoverage,
     board::{
         ActionBoard,
         effects::{RuleEffects, RuleLimit},
@@ -174,8 +174,7 @@ impl VerdictWatch {
             return None;
         }
         if matches!(self.decider, Decider::Balancer(_)) {
-            let out = self.active().iter().filter(|subject| !self.is_listed(rule, subject));
-            self.record_drained(rule, overview, out.cloned().collect());
+            self.record_drained(rule, overview, self.active().clone());
         }
         let held_back = decision.held_back.iter();
         let none_up = held_back.filter(|(_, limit)| *limit == RuleLimit::NoneUp);
@@ -200,17 +199,8 @@ impl VerdictWatch {
         self.drained = out;
     }
 
-    /// Returns whether DNS lists an active subject, because too many hosts of its group are down.
-    fn is_listed(&self, rule: &ActionRule, subject: &Subject) -> bool {
-        matches!((&rule.action, &self.decider), (Action::Dns(_), Decider::Balancer(watch))
-            if watch.targets.overrun.contains(&subject.target().group))
-    }
-
     fn effects_of(&self, rule: &ActionRule, decision: &RuleDecision) -> RuleEffects {
-        let active = self.active().iter().map(|subject| {
-            let limit = self.is_listed(rule, subject).then_some(RuleLimit::AtMost);
-            (subject.clone(), limit)
-        });
+        let active = self.active().iter().map(|subject| (subject.clone(), None));
         // A follower presumes what its leader holds back, but knows what is in effect.
         let held_back = decision.held_back.iter();
         let held_back = held_back.filter(|(subject, _)| !self.active().contains(subject));

@@ -31,14 +31,13 @@ fn fleet(hosts: u32) -> Fleet {
     Fleet::of_group("Web", targets.collect())
 }
 
-/// The addresses while a rule acts on the first `out` of so many hosts, and would act on more if `is_full`.
-fn addresses(hosts: u32, out: usize, is_full: bool) -> GroupAddresses {
+/// The addresses while a rule acts on the first `out` of so many hosts.
+fn addresses(hosts: u32, out: usize) -> GroupAddresses {
     let fleet = fleet(hosts);
     let rule = ActionRule::sample("names", crate::Trigger::Verdicts, Action::Dns(zone()));
     let active = fleet.iter().take(out);
     let rule_targets = RuleTargets {
         active: active.map(|(_, target)| Subject::Target(fleet.id_of(target))).collect(),
-        overrun: if is_full { ["Web".into()].into() } else { BTreeSet::new() },
         ..RuleTargets::default()
     };
     in_service(&rule, &fleet, &rule_targets)
@@ -63,18 +62,18 @@ fn ask(
 
 #[test]
 fn group_is_answered_with_hosts_in_service_and_never_empty() {
-    for (out, is_full, expected) in [(0, false, 4), (1, false, 3), (1, true, 4), (4, false, 4)] {
-        let addresses = addresses(4, out, is_full);
+    for (out, expected) in [(0, 4), (1, 3), (4, 4)] {
+        let addresses = addresses(4, out);
         let answer = ask("web.HOSTS.example.org.", RecordType::A, &addresses, None, false);
         assert!(answer.metadata.authoritative);
-        assert_eq!(answer.answers.len(), expected, "{out} out, full: {is_full}");
+        assert_eq!(answer.answers.len(), expected, "{out} out");
         assert!(answer.answers.iter().all(|record| record.ttl == 5));
     }
 }
 
 #[test]
 fn other_questions_are_answered() {
-    let addresses = addresses(4, 0, false);
+    let addresses = addresses(4, 0);
     for (name, kind, code, records) in [
         ("web.hosts.example.org.", RecordType::AAAA, ResponseCode::NoError, [0, 1]),
         ("hosts.example.org.", RecordType::SOA, ResponseCode::NoError, [1, 0]),
@@ -101,7 +100,7 @@ fn monitor_without_targets_refers_resolvers_to_another() {
 
 #[test]
 fn oversized_answer_is_truncated_and_marked() {
-    let addresses = addresses(200, 0, false);
+    let addresses = addresses(200, 0);
     let ask = |edns, by_tcp| {
         let answer = ask("web.hosts.example.org.", RecordType::A, &addresses, edns, by_tcp);
         (answer.answers.len(), answer.metadata.truncation)
@@ -138,7 +137,7 @@ fn answers_rotate_through_a_very_large_group() {
 async fn idle_dns_clients_do_not_block_others() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = listener.local_addr().unwrap();
-    let known = Arc::new(LatestGroupAddresses::from_pointee(addresses(4, 0, false)));
+    let known = Arc::new(LatestGroupAddresses::from_pointee(addresses(4, 0)));
     tokio::spawn(async move { zone().answer_streams(&listener, &known).await });
     let mut silent = Vec::new();
     for _ in 0..CONNECTIONS {
