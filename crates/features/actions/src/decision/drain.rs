@@ -8,6 +8,8 @@
 //! 5. While no host is up, only dead hosts are drained outside a window, and none if all are dead.
 //!    The fault may be in the check, the agents or the monitor.
 //! 6. While every host is in a window, no working host is drained. Such a window silences pages.
+//! 7. A working host is drained only while the dead and the drained hosts together fit the places,
+//!    even if the rule leaves dead hosts to the load balancer.
 //!
 //! With `at_most: 100%`, every matching or flapping host is out.
 //!
@@ -104,6 +106,13 @@ impl PoolHost {
     /// A dead host costs capacity even if the rule leaves it to the load balancer.
     fn has_failed(self) -> bool {
         self.is_dead() || self.rank(false) == Some(Rank::Zombie)
+    }
+
+    /// Returns whether it is dead outside a window, but takes no place ahead of the working hosts.
+    fn is_dead_without_place(self, exempts_windows: bool) -> bool {
+        let is_exempt = exempts_windows && self.is_down_in_window();
+        let is_ahead = self.rank(exempts_windows).is_some_and(|rank| rank < Rank::Working);
+        self.is_dead() && !is_exempt && !is_ahead
     }
 
     const fn is_dead(self) -> bool {
@@ -216,6 +225,7 @@ impl Pool<'_> {
             free = free.max(self.count(|host| host.is_out && takes_place(host)));
         }
 
+        let unplaced_dead = self.count(|host| host.is_dead_without_place(exempts));
         let whole = self.hosts.len() + others;
         let none_up = is_limited && !may_serve;
         let all_dead = is_limited && self.count(PoolHost::is_dead) == whole;
@@ -231,7 +241,13 @@ impl Pool<'_> {
             let is_up = host.health == Health::Up;
             let may_be_up = host.health.may_serve();
             let is_last = is_up && up == 1 || may_be_up && maybe_up == 1;
-            let is_needed = is_last || rank == Rank::Flapping && !spares_flapping;
+            let keeps_place = self.is_incomplete && host.is_out;
+            let is_needed = match rank {
+                _ if is_last => true,
+                Rank::Working => free <= unplaced_dead && !keeps_place,
+                Rank::Flapping => !spares_flapping,
+                _ => false,
+            };
             let has_matched = matches!(host.claim, Some(Claim::Matched(_)));
             let (is_refused, limit) = match rank {
                 Rank::DownInWindow => (false, None),

@@ -125,6 +125,35 @@ fn flapping_host_returns_for_a_dead_host_that_the_rule_ignores() {
 }
 
 #[test]
+fn window_drains_a_working_host_only_while_the_dead_hosts_leave_a_slot() {
+    let mut pool = guide();
+    pool.set(0, [Dead, Dead]);
+    pool.set_window(2, true);
+    assert_eq!(pool.active(1), ["2"]);
+    pool.set(1, [Dead, Dead]);
+    assert_eq!(pool.active(1), NOTHING);
+    assert_eq!(pool.answer(2), "up 100%");
+    let notes = pool.actor.runner.limit_notes().concat();
+    assert!(notes.contains("at_most of 34% is reached"), "{notes}");
+
+    pool.set(3, [Zombie, Dead]);
+    assert_eq!(pool.active(1), ["3"], "a zombie still gets a slot");
+    pool.set(3, [Up, Up]);
+    pool.set_window(1, true);
+    assert_eq!(pool.active(1), ["1", "2"], "a host that is down in a window takes none");
+}
+
+#[test]
+fn planned_reboots_block_no_window() {
+    let mut pool = guide();
+    pool.set(0, [Critical, Critical]);
+    pool.set(1, [Critical, Critical]);
+    pool.starts(20);
+    pool.set_window(2, true);
+    assert_eq!(pool.active(1), ["2"]);
+}
+
+#[test]
 fn last_host_that_may_serve_returns_although_it_misses_pings() {
     let mut pool = guide();
     pool.set_window(0, true);
