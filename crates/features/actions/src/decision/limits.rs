@@ -1,7 +1,7 @@
 //! The limits of a rule, and the subjects that it acts on. Pure.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
     sync::Arc,
     time::Duration,
 };
@@ -18,7 +18,7 @@ const MINUTE: Duration = Duration::from_mins(1);
 pub struct ActionLimits {
     /// The maximum percentage of a group that the rule acts on at a time; 100: no limit.
     pub at_most: u8,
-    /// How many targets it begins to act on within any minute.
+    /// How many targets it begins to act on within any minute. Drains count for each group.
     pub per_minute: u32,
 }
 
@@ -82,8 +82,10 @@ impl RuleDecision {
 #[derive(Clone, Debug, Default)]
 pub struct ActiveSubjects {
     subjects: BTreeSet<Subject>,
-    /// When the rule began to act, within the last minute.
-    starts: VecDeque<Moment>,
+    /// When and in which group the rule began to act, within the last minute.
+    starts: VecDeque<(Moment, Arc<str>)>,
+    /// The number of these starts in each group that has any.
+    starts_by_group: HashMap<Arc<str>, u32>,
 }
 
 impl ActiveSubjects {
@@ -93,19 +95,31 @@ impl ActiveSubjects {
 
     /// Forgets the starts that no longer count at `now`. Returns when the next one expires.
     pub fn expire_starts(&mut self, now: Moment) -> Moment {
-        let is_old = |start: &mut Moment| now >= *start + MINUTE;
-        while self.starts.pop_front_if(is_old).is_some() {}
-        self.starts.front().copied().unwrap_or(now) + MINUTE
+        while let Some((_, group)) = self.starts.pop_front_if(|(start, _)| now >= *start + MINUTE) {
+            match self.starts_by_group.get_mut(&group) {
+                Some(count) if *count > 1 => *count -= 1,
+                _ => drop(self.starts_by_group.remove(&group)),
+            }
+        }
+        self.starts.front().map_or(now, |(start, _)| *start) + MINUTE
     }
 
+    /// Returns whether a drain may start. One group's outage must not delay another group's drain.
+    pub fn may_start_in(&self, group: &str, limits: ActionLimits) -> bool {
+        self.starts_by_group.get(group).is_none_or(|&count| count < limits.per_minute)
+    }
+
+    /// Returns whether a command or a webhook may start. All groups share what it loads.
     pub fn may_start(&self, limits: ActionLimits) -> bool {
         self.starts.len() < limits.per_minute as usize
     }
 
     /// Adds a subject whose action began at `since`.
     pub fn start(&mut self, subject: Subject, since: Moment, now: Moment) {
+        let group = subject.target().group.clone();
         if self.subjects.insert(subject) && now < since + MINUTE {
-            self.starts.push_back(since);
+            *self.starts_by_group.entry(group.clone()).or_default() += 1;
+            self.starts.push_back((since, group));
         }
     }
 

@@ -150,11 +150,14 @@ impl Pool {
         verdicts.set(TargetIndex(host), critical);
     }
 
+    pub fn set_switch(&self, host: u32, state: State) {
+        let verdict = Verdict::new(state, &Cause::Missed(3), self.now);
+        self.actor.live.published.verdicts.set(TargetIndex(ROOM + host), verdict);
+    }
+
     /// Lets the switch of a host die.
     pub fn cut_off(&self, host: u32) {
-        let dead = Verdict::new(Dead, &Cause::Missed(3), self.now);
-        let verdicts = &self.actor.live.published.verdicts;
-        verdicts.set(TargetIndex(ROOM + host), dead);
+        self.set_switch(host, Dead);
         self.set(host, [State::Unknown; 2]);
     }
 

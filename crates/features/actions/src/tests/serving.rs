@@ -234,3 +234,20 @@ fn command_without_end_starts_again_when_a_flapping_host_stays_down() {
         }
     }
 }
+
+#[test]
+fn per_minute_counts_drains_for_each_group_and_commands_for_the_whole_rule() {
+    for (mut rule, expected) in [(balancer(), &["switch-5", "0"][..]), (command(&[]), &["0"])] {
+        rule.scope = Scope::default();
+        rule.limits = ActionLimits { at_most: 50, per_minute: 1 };
+        let is_balancer = rule.action.policy().steers;
+        let mut pool = Pool::new(rule);
+        (0..SIZE).for_each(|host| pool.set_switch(host, Up));
+        pool.set(0, [Dead, Dead]);
+        pool.set(1, [Dead, Dead]);
+        assert_eq!(pool.active(5), ["0"]);
+        pool.set_switch(5, Dead);
+        assert_eq!(pool.active(5), expected);
+        assert_eq!(pool.active(55).len(), 2 + usize::from(is_balancer));
+    }
+}

@@ -47,8 +47,8 @@ pub struct BalancerWatch {
     flapping: HashMap<Arc<str>, usize>,
     /// That of the last decision.
     wait: Option<u64>,
-    /// Whether `per_minute` has deferred a start.
-    is_throttled: bool,
+    /// The groups in which `per_minute` has deferred a start.
+    throttled: Vec<Arc<str>>,
     /// Whether the active subjects are those of a replaced rule, and so have no orders yet.
     is_successor: bool,
     /// The last result, or that of the rule which this one replaces.
@@ -115,12 +115,12 @@ impl BalancerWatch {
         }
         let has_changed = self.observe(view, &suspects, wait.unwrap_or_else(|| nanos(rule.wait)));
         self.active.expire_starts(now);
-        let may_resume = self.is_throttled && self.active.may_start(rule.limits);
+        let may_resume =
+            self.throttled.iter().any(|group| self.active.may_start_in(group, rule.limits));
         if !is_stale && !has_changed && !may_resume {
             return None;
         }
         let targets = self.plan(view, wait.is_some(), &mut decision);
-        self.is_throttled = wait.is_some() && decision.over_per_minute > 0;
         if std::mem::take(&mut self.is_successor) {
             decision.started = self.active.all().iter().cloned().collect();
             decision.ended.clear();
@@ -242,6 +242,7 @@ impl BalancerWatch {
             fleet: Some(view.verdicts.overview.fleet.clone()),
             ..RuleTargets::default()
         };
+        self.throttled.clear();
         let mut preview = (!leads).then(|| self.active.clone());
         let active = preview.as_mut().unwrap_or(&mut self.active);
         let group_of = |member: &Member| member.subject.target().group.clone();
@@ -262,10 +263,11 @@ impl BalancerWatch {
                 hosts: hosts.collect(),
             };
             let plan = pool.plan(rule.limits);
+            let deferred_before = decision.over_per_minute;
             for (member, placement) in members.into_iter().zip(plan.placements) {
                 let Member { subject, standing, .. } = member;
                 match (placement.traffic == Traffic::Off, standing.host.is_out) {
-                    (true, false) if active.may_start(rule.limits) => {
+                    (true, false) if active.may_start_in(&group, rule.limits) => {
                         active.start(subject.clone(), now, now);
                         decision.started.push(subject.clone());
                         standing.host.is_out = leads;
@@ -291,6 +293,9 @@ impl BalancerWatch {
                 {
                     targets.tolerated.insert(subject.clone());
                 }
+            }
+            if leads && decision.over_per_minute > deferred_before {
+                self.throttled.push(group);
             }
         }
         for subject in &decision.ended {

@@ -24,7 +24,7 @@ use crate::{
 
 /// A load balancer needs a set of hosts, and a command needs a history.
 enum Decider {
-    Balancer(BalancerWatch),
+    Balancer(Box<BalancerWatch>),
     Command(Box<CommandWatch>),
 }
 
@@ -51,7 +51,7 @@ impl VerdictWatch {
     pub fn new(rule: &ActionRule) -> Self {
         Self {
             decider: if rule.action.policy().steers {
-                Decider::Balancer(BalancerWatch::default())
+                Decider::Balancer(Box::default())
             } else {
                 Decider::Command(Box::default())
             },
@@ -87,7 +87,7 @@ impl VerdictWatch {
         if let (Decider::Balancer(last), Decider::Balancer(watch)) =
             (&self.decider, &mut next.decider)
         {
-            *watch = last.successor(old, new);
+            **watch = last.successor(old, new);
             // Its hosts stay out, so the history gets neither an end nor a start.
             if !watch.active.all().is_empty() && !old.dry_run && !new.dry_run {
                 next.drained = std::mem::take(&mut self.drained);
