@@ -98,3 +98,14 @@ fn further_kinds_have_codes_and_names_of_their_own() {
     let names: BTreeSet<_> = causes.iter().map(|cause| cause.kind().name()).collect();
     assert_eq!(names.len(), causes.len());
 }
+
+#[test]
+fn manual_lists_every_kind() {
+    let page = include_str!("../../../../../docs/reference/api.md");
+    let (_, table) = page.split_once("| `kind` | the host or service |").unwrap();
+    let rows = table.lines().skip(2).take_while(|line| line.starts_with('|'));
+    let cells = rows.map(|row| row.split('|').nth(1).unwrap());
+    let listed: BTreeSet<_> = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect();
+    let kinds: BTreeSet<_> = Cause::examples().iter().map(|cause| cause.kind().name()).collect();
+    assert_eq!(listed, kinds);
+}
