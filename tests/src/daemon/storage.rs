@@ -42,9 +42,8 @@ impl Daemon<'_> {
         let is_saved = || {
             let json = GzDecoder::new(File::open(&file).ok()?);
             let file: Value = serde_json::from_reader(json).ok()?;
-            let [open, later] =
-                ["open", "later"].map(|list| ids(&file[list], "/incident/headline/id"));
-            (&open | &later == ids(&self.json("incidents")["incidents"], "/id")).then_some(())
+            let saved = ids(&file["open"], "/incident/headline/id");
+            (saved == ids(&self.json("incidents")["incidents"], "/id")).then_some(())
         };
         poll(WITHIN, is_saved)
             .unwrap_or_else(|| panic!("the incidents are not saved\n{}", self.log()));

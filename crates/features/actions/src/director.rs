@@ -144,13 +144,11 @@ impl Director {
         runtime: Handle,
         notices: mpsc::Sender<FinishedDelivery>,
     ) -> std::io::Result<Self> {
-        let release = options.live.incidents.readable_by.get().copied();
         let boards = &options.live.extensions;
         let observations = [(); 2].map(|()| Observation::new(boards.board(), boards.board()));
         Ok(Self {
             metrics: Arc::new(ActionMetrics::new(&options.metrics)),
-            storage: ActionStorage::open(&options.folder, options.live.maintenance.clone())?
-                .readable_by(release.unwrap_or_default()),
+            storage: ActionStorage::open(&options.folder, options.live.maintenance.clone())?,
             events: options.live.whole_events().subscribe(),
             shared_orders: options.live.extensions.board(),
             options,

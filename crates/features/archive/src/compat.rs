@@ -5,9 +5,6 @@
 //! Only under that release could two clusters share a name. The stored outages of a cluster can
 //! therefore be those of hosts that it has never watched, and an upload must not delete them.
 
-use heartprobe_incident_types::{Incident, Release};
-use heartprobe_live::incidents::report::IncidentReport;
-
 use crate::error::{CHANNEL_BINDING, UrlError};
 
 impl UrlError {
@@ -15,9 +12,4 @@ impl UrlError {
     pub(crate) fn stops_only_the_archive(&self) -> bool {
         matches!(self, Self::Count(_) | Self::NeedsTls(CHANNEL_BINDING))
     }
-}
-
-/// Monitors of 0.3.0 hand this report unchanged to commands that fail on a newer kind.
-pub(crate) fn stored_report(incident: &Incident) -> IncidentReport {
-    IncidentReport { kind: Release::V0_3.stand_in(incident.headline.kind), ..incident.into() }
 }

@@ -1,21 +1,21 @@
 //! Reads the facts that releases up to 0.8.0 store and send only in words.
 //!
-//! Those releases also drop the facts of an incident that they pass on, and read the same words
-//! from this one's incidents. So the words must not change, including those of the label `note`.
-//! Only 0.3.0 has set [`Incident::down_before`].
-
-pub(crate) mod release;
+//! The words must not change, including those of the label `note`, because stored incidents have
+//! them. Only 0.3.0 has set [`Incident::down_before`].
 
 use jiff::{Timestamp, civil::Date};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
-    Headline, Incident, IncidentFacts, IncidentKind, IncidentScope, Lack, Owner, Release,
-    WrittenTime,
+    Headline, Incident, IncidentFacts, IncidentKind, IncidentScope, Lack, Owner, WrittenTime,
 };
 
 /// The label that every incident of a real job has.
 const JOB_NAME: &str = "job_name";
+
+/// See [`Headline::upgrade`].
+const STORED_AS_JOBS: [IncidentKind; 3] =
+    [IncidentKind::Cluster, IncidentKind::Certificate, IncidentKind::Unwatched];
 
 impl Serialize for Headline {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
@@ -157,14 +157,15 @@ pub fn withdrawn(summary: &str) -> Option<u32> {
 }
 
 impl Headline {
-    /// Reverses [`Self::downgrade`].
+    /// Restores the kind and scope of an ended incident that a release up to 0.10.0 has stored as
+    /// the job `KIND: ID`.
     pub fn upgrade(&mut self) {
         let name = self.labels.get(JOB_NAME);
         if let IncidentScope::Job(job) = &self.scope
             && !name.is_some_and(|name| job.ends_with(name))
             && let Some((kind, id)) = job.split_once(": ")
             && let Some(kind) = IncidentKind::from_name(kind)
-            && !Release::V0_2.knows(kind)
+            && STORED_AS_JOBS.contains(&kind)
         {
             self.kind = kind;
             self.scope = IncidentScope::of_finding(kind, id.to_owned());

@@ -115,6 +115,11 @@ pub struct Headline {
 }
 
 impl Headline {
+    /// Returns whether this release knows the kind and the scope, and so can continue the incident.
+    pub fn is_known(&self) -> bool {
+        self.kind != IncidentKind::Unknown && self.scope != IncidentScope::Unknown
+    }
+
     /// Returns one that [`Locale::complete`](crate::text::Locale::complete) has yet to give an id.
     #[doc(hidden)]
     pub fn draft(

@@ -36,7 +36,6 @@ mod timing;
 mod view;
 
 pub use self::{
-    compat::release::Release,
     domains::Domains,
     facts::{CrashLoop, FlapOutages, IncidentFacts, Lack, Owner, WrittenTime},
     incident::{Evidence, Headline, Incident, Milestone, Pattern, Reference},

@@ -382,7 +382,7 @@ fn afterword(incident: &Incident, is_for_note: bool) -> Vec<String> {
             return "the group has not recovered, but is in maintenance or no longer needed"
                 .to_owned();
         }
-        // Released programs read these words, as `compat::withdrawn` does, so they must not change.
+        // `compat::withdrawn` reads these words in stored reports, so they must not change.
         let count = number(incident.withdrawn);
         format!("{count} not recovered, but in maintenance or removed")
     });

@@ -17,7 +17,7 @@ use std::{
 use arc_swap::ArcSwap;
 use heartprobe_fleet::{Class, Fleet};
 use heartprobe_incident_types::{
-    Domains, Headline, Incident, IncidentSettings, PagingIndex, Release, text::Locale,
+    Domains, Headline, Incident, IncidentSettings, PagingIndex, text::Locale,
 };
 use heartprobe_net::network::Network;
 use heartprobe_os::clock;
@@ -66,8 +66,6 @@ pub struct IncidentBoard {
     pub page_url: OnceLock<String>,
     /// Has the time zone of summaries.
     pub locale: OnceLock<Locale>,
-    /// The oldest release that must be able to read the storage after a rollback.
-    pub readable_by: OnceLock<Release>,
     current: watch::Sender<Arc<Incidents>>,
     scrapes: AtomicU64,
     /// Each announcement, with when it was first and last heard.

@@ -7,7 +7,6 @@ use std::{
 
 use heartprobe_cluster::members::MemberStatus;
 use heartprobe_fleet::Fleet;
-use heartprobe_incidents::Release;
 use heartprobe_live::snapshot::Live;
 use heartprobe_os::clock;
 
@@ -46,11 +45,4 @@ pub fn digest_of_sessions(live: &Live, fleet: &Fleet) -> u64 {
 /// Returns whether a monitor of release 0.4.0 or earlier is heard.
 pub fn has_older_peer(members: &[MemberStatus]) -> bool {
     members.iter().any(|member| member.is_heard() && !member.confirms_up)
-}
-
-/// Returns the release that used the file of open incidents before this one. No one form of an open
-/// certificate incident suits both 0.2.0 and 0.3.0. Neither has `stated` its release, but 0.2.0
-/// always writes the field `jobs`, and 0.3.0 never does.
-pub fn readable_by(stated: Option<Release>, has_jobs: bool) -> Release {
-    stated.unwrap_or(if has_jobs { Release::V0_2 } else { Release::V0_3 })
 }

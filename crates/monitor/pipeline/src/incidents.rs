@@ -157,8 +157,6 @@ impl IncidentDriver {
         let EarlierIncidents { open, ended } = earlier;
         let board = &live.incidents;
         let has_state = open.is_some();
-        let readable_by = open.as_ref().map(|open| open.readable_by);
-        let readable_by = *board.readable_by.get_or_init(|| readable_by.unwrap_or_default());
         let (saved, paths) = open.map(|open| (open.incidents, open.paths)).unzip();
         let ids = ended.iter().map(|incident| incident.headline.id.clone());
         let tracker = Tracker::new(locale, saved, ids.collect());
@@ -167,7 +165,6 @@ impl IncidentDriver {
             IncidentStorage::start(
                 folder.join(archive::FOLDER),
                 board.max_archive_bytes.clone(),
-                readable_by,
                 has_state.then(|| tracker.open()),
             )
         });

@@ -6,7 +6,6 @@
 pub mod api;
 mod badge;
 mod coding;
-mod compat;
 mod links;
 pub mod page;
 mod representation;

@@ -18,7 +18,6 @@ use heartprobe_http::problem::Problem;
 use serde::Serialize;
 
 use super::coding::Coding;
-use crate::compat;
 
 /// Smaller answers fit into one packet anyway, bytes.
 const WORTH_COMPRESSION: usize = 1_400;
@@ -91,10 +90,7 @@ pub async fn represent(request: Request, next: Next) -> Response {
     }
     let (head, body) = answer.into_parts();
     match to_bytes(body, usize::MAX).await {
-        Ok(content) => {
-            let content = compat::adapt(&headers, &content).unwrap_or(content);
-            Representation::new(head.headers, content).answer(&headers)
-        }
+        Ok(content) => Representation::new(head.headers, content).answer(&headers),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }

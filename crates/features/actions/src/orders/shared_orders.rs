@@ -15,7 +15,6 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use crate::orders::{
-    compat::peer_releases::PeerReleases,
     continued::ContinuedIncidents,
     event::{ActionEvent, ActionPhase},
 };
@@ -116,7 +115,7 @@ impl TargetOrders {
         self.newest.is_final()
     }
 
-    pub(super) fn kind(&self) -> Option<IncidentKind> {
+    fn kind(&self) -> Option<IncidentKind> {
         Some(self.newest.incident.as_ref()?.report.kind)
     }
 
@@ -154,7 +153,6 @@ pub struct SharedOrders {
     known: Mutex<KnownOrders>,
     /// The number of the last change.
     last: watch::Sender<u64>,
-    pub(crate) peers: PeerReleases,
     pub(crate) continued: ContinuedIncidents,
 }
 
@@ -188,7 +186,6 @@ impl Default for SharedOrders {
             id: random::bytes().map_or(0, u64::from_ne_bytes),
             known: Mutex::default(),
             last: watch::Sender::default(),
-            peers: PeerReleases::default(),
             continued: ContinuedIncidents::default(),
         }
     }

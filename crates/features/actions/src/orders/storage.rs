@@ -16,14 +16,13 @@ use std::{
 };
 
 use heartprobe_feature::worker::Worker;
-use heartprobe_incidents::Release;
 use heartprobe_live::maintenance::{Hold, Maintenance};
 use heartprobe_os::supervisor;
 use heartprobe_storage::reading::Reading;
 
 pub use self::hold::hold;
 use self::{
-    folder::{Files, StorageState, read_files},
+    folder::{Files, StorageState, later, read_files},
     hold::decided,
     rule_files::{LaterFile, StoredOrders},
 };
@@ -31,10 +30,7 @@ pub(crate) use self::{
     hold::save_hold,
     removed::{warn_of_removed, warn_of_unended},
 };
-use crate::{
-    ActionRule,
-    orders::{compat::later, shared_orders::TargetOrders},
-};
+use crate::{ActionRule, orders::shared_orders::TargetOrders};
 
 /// How long the end of the monitor waits for the last orders to be written.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -53,8 +49,6 @@ pub struct ActionStorage {
     writer: Worker<()>,
     /// Closes when the last flush has ended.
     flush: Option<mpsc::Receiver<()>>,
-    /// The oldest release that must be able to read the files of rules.
-    readable_by: Release,
     /// The latest content of each file, so that a reload does not wait for the disk.
     files: Mutex<Files>,
     /// What the second file of each running rule holds.
@@ -91,7 +85,6 @@ impl ActionStorage {
             shared,
             writer,
             flush: None,
-            readable_by: Release::default(),
             files: Mutex::new(files.unwrap_or_default()),
             later_files: Mutex::default(),
             reading,
@@ -119,12 +112,6 @@ impl ActionStorage {
 
     fn files(&self) -> MutexGuard<'_, Files> {
         self.files.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Sets the oldest release that must be able to read the orders after a rollback.
-    pub(crate) const fn readable_by(mut self, release: Release) -> Self {
-        self.readable_by = release;
-        self
     }
 
     /// Returns whether an operator holds all actions.
@@ -158,7 +145,7 @@ impl ActionStorage {
     /// Replaces the orders that are saved under this name, without waiting for the disk.
     pub(crate) fn write_orders(&self, name: Arc<str>, orders: &[TargetOrders]) {
         let mut later_file = self.later_files().remove(&name).unwrap_or_default();
-        let (main, changed) = later_file.divide(orders, self.readable_by);
+        let (main, changed) = later_file.divide(orders);
         if !orders.is_empty() {
             self.later_files().insert(name.clone(), later_file);
         }

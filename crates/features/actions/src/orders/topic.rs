@@ -7,7 +7,6 @@ use heartprobe_cluster::{
     json_message,
     topic::{Announcer, Topic, TopicMessage},
 };
-use heartprobe_incidents::Release;
 use heartprobe_live::maintenance::Maintenance;
 use heartprobe_time::Moment;
 use tokio::sync::watch;
@@ -23,23 +22,13 @@ struct AnnouncedOrders<'a> {
     changes: watch::Receiver<u64>,
     /// The number of the last change that was sent.
     sent: u64,
-    /// The number of the receiver.
-    to: usize,
-    /// The release for which the changes were encoded.
-    release: Release,
 }
 
 impl Announcer for AnnouncedOrders<'_> {
-    fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+    fn news(&mut self, _: &Maintenance) -> Vec<Vec<u8>> {
         self.changes.mark_unchanged();
-        let release = self.orders.peers.of(self.to);
-        let mut changes = self.orders.newly_readable(self.release, release);
-        self.release = release;
-        changes.extend(self.orders.changes(&mut self.sent));
-        let messages = changes.iter().map(|change| match &*change.orders {
-            orders if orders.is_readable_by(release) => json_message::encode(ORDERS, orders),
-            orders => orders.as_carried(maintenance),
-        });
+        let changes = self.orders.changes(&mut self.sent);
+        let messages = changes.iter().map(|change| json_message::encode(ORDERS, &*change.orders));
         // Orders for a host with very many labels stay with their monitor.
         messages.filter(|message| message.len() <= Ballot::MOST_BYTES).collect()
     }
@@ -57,18 +46,8 @@ impl Topic for SharedOrders {
         }
     }
 
-    fn announcer(&self, to: usize) -> Box<dyn Announcer + '_> {
-        Box::new(AnnouncedOrders {
-            orders: self,
-            changes: self.follow(),
-            sent: 0,
-            to,
-            release: self.peers.of(to),
-        })
-    }
-
-    fn open_stream(&self, from: usize) {
-        self.forget_release(from);
+    fn announcer(&self, _to: usize) -> Box<dyn Announcer + '_> {
+        Box::new(AnnouncedOrders { orders: self, changes: self.follow(), sent: 0 })
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
@@ -78,9 +57,6 @@ impl Topic for SharedOrders {
     }
 
     fn set_heard(&self, from: usize, until: Moment) {
-        if until == Moment(0) {
-            self.forget_release(from);
-        }
         Self::set_heard(self, from, until);
     }
 }
@@ -106,30 +82,24 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn older_monitors_get_only_orders_that_they_can_parse() {
+    fn orders_of_every_known_kind_reach_the_other_monitors() {
         let own = SharedOrders::default();
         let other = SharedOrders::default();
         for kind in [Down, Certificate, Unwatched, IncidentKind::Unknown] {
             own.merge(orders(kind));
         }
-        let maintenance = Maintenance::default();
-        let plain = |announcer: &mut dyn Announcer| {
-            let mut ids = Vec::new();
-            for message in announcer.news(&maintenance) {
-                other.hear(&TopicMessage::parse(0, &message).unwrap()).unwrap();
-                let orders = json_message::decode::<TargetOrders>(ORDERS, &message);
-                ids.extend(orders.map(|orders| orders.unwrap().newest.target));
-            }
-            ids
-        };
-        let mut announcer = own.announcer(1);
-        assert_eq!(plain(&mut *announcer), ["down"]);
+        for message in own.announcer(1).news(&Maintenance::default()) {
+            assert!(other.hear(&TopicMessage::parse(0, &message).unwrap()).unwrap());
+        }
         assert_eq!(other.of("page").len(), 3);
+    }
 
-        let url = carry(&maintenance, &json!({"page_url": "http://b"}));
-        own.hear(&TopicMessage::parse(1, &url).unwrap()).unwrap();
-        assert_eq!(plain(&mut *announcer), ["certificate"]);
-        own.open_stream(1);
-        assert_eq!(plain(&mut *own.announcer(1)), ["down"]);
+    #[test]
+    fn carried_orders_of_release_0_10_0_are_heard() {
+        let known = SharedOrders::default();
+        let sent = orders(Unwatched);
+        let message = carry(&Maintenance::default(), &json!({"orders": sent}));
+        known.hear(&TopicMessage::parse(1, &message).unwrap()).unwrap();
+        assert_eq!(known.of("page"), [sent]);
     }
 }

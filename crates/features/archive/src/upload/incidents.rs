@@ -8,11 +8,11 @@ use std::{
 
 use heartprobe_history::add_copied_incidents;
 use heartprobe_incident_types::Incident;
-use heartprobe_live::incidents::{IncidentBoard, RECENT, archive};
+use heartprobe_live::incidents::{IncidentBoard, RECENT, archive, report::IncidentReport};
 use heartprobe_os::{clock, threads};
 
 use super::{history::LocalHistory, writer::Writer};
-use crate::{compat::stored_report, database::json, error::ArchiveError};
+use crate::{database::json, error::ArchiveError};
 
 /// How many incidents one statement writes.
 const BATCH: usize = 500;
@@ -20,12 +20,12 @@ const BATCH: usize = 500;
 /// An incident can reach the disk this long after its end, ms: a monitor that was away gets it from a peer.
 const MARGIN: u64 = 15 * 60_000;
 
-/// Takes a list of `[report, groups, kind]`.
+/// Takes a list of `[report, groups]`.
 const WRITE: &str = "
     INSERT INTO heartprobe_data.incidents AS stored (cluster, id, kind, started, ended, groups, report)
-    SELECT $1, report ->> 'id', kind, (report ->> 'since')::timestamptz, (report ->> 'ended')::timestamptz,
+    SELECT $1, report ->> 'id', report ->> 'kind', (report ->> 'since')::timestamptz, (report ->> 'ended')::timestamptz,
         ARRAY(SELECT jsonb_array_elements_text(groups)), report
-    FROM (SELECT item -> 0 AS report, item -> 1 AS groups, item ->> 2 AS kind FROM jsonb_array_elements($2::jsonb) item) new
+    FROM (SELECT item -> 0 AS report, item -> 1 AS groups FROM jsonb_array_elements($2::jsonb) item) new
     ON CONFLICT (cluster, id) DO UPDATE
         SET started = excluded.started, ended = excluded.ended, groups = excluded.groups, report = excluded.report
     WHERE (stored.report, stored.groups) <> (excluded.report, excluded.groups)";
@@ -100,10 +100,8 @@ impl IncidentUpload {
         let due: HashMap<_, _> = due.map(|incident| (&incident.headline.id, incident)).collect();
         let due: Vec<_> = due.into_values().collect();
         let send = async |batch: &[&Arc<Incident>]| {
-            let items: Vec<_> = batch
-                .iter()
-                .map(|&one| (stored_report(one), &one.groups, one.headline.kind))
-                .collect();
+            let items: Vec<_> =
+                batch.iter().map(|&one| (IncidentReport::from(&**one), &one.groups)).collect();
             database.run(WRITE, &[cluster, &json(&items)?]).await.map(drop)
         };
         let describe = |incident: &&Arc<Incident>| format!("the incident {}", incident.headline.id);

@@ -305,13 +305,11 @@ fn groups_that_left_healthy_share_no_page_with_one_that_failed() {
 }
 
 #[test]
-fn shared_page_continues_after_a_restart_and_covers_no_group_after_a_rollback() {
+fn shared_page_continues_after_a_restart() {
     let mut world = World::new(in_groups(40, 20, Some(2)), 1);
     world.run(30);
     world.kill([0, 2, 4, 6]);
     world.run(40);
-    let saved = serde_json::to_value(world.monitors[0].tracker.save()).unwrap();
-    assert_eq!(saved["open"][0]["incident"]["groups"], serde_json::json!([]));
     world.restart(0, true);
     world.run(40);
     assert_eq!(world.paged(), ["group=*"]);

@@ -1,9 +1,9 @@
-//! Incidents as other releases read and write them.
+//! Incidents as other releases write them.
 
 use serde_json::{Value, json};
 
 use crate::{
-    Headline, Incident, IncidentKind, IncidentScope, Measurement, Pattern, Release, SavedIncidents,
+    Headline, Incident, IncidentKind, IncidentScope, Measurement, Pattern, SavedIncidents,
     Severity, Tracker, text::Locale,
 };
 
@@ -35,13 +35,12 @@ fn incident_of_a_later_release_is_read() {
 }
 
 #[test]
-fn downgrade_is_reversible() {
-    for kind in IncidentKind::ALL {
-        let mut changed = headline(kind);
-        changed.downgrade(Release::V0_2);
-        assert!(Release::V0_2.knows(changed.kind));
-        changed.upgrade();
-        assert_eq!(changed, headline(kind));
+fn ended_incident_that_was_stored_as_a_job_gets_its_kind_back() {
+    for kind in [IncidentKind::Cluster, IncidentKind::Certificate, IncidentKind::Unwatched] {
+        let mut stored = headline(IncidentKind::Job);
+        stored.scope = IncidentScope::Job(format!("{}: a: b", kind.name()));
+        stored.upgrade();
+        assert_eq!((stored.kind, stored.scope), (kind, headline(kind).scope));
     }
 }
 
@@ -58,26 +57,24 @@ fn job_stays_a_job_whatever_its_name() {
 }
 
 #[test]
-fn saved_incidents_hide_newer_kinds_and_lose_only_unknown_ones() {
+fn incidents_that_were_kept_apart_are_restored_and_saved_in_one_list() {
     use IncidentKind::{Certificate, Down, Job, Unwatched};
     let kinds = [Down, Job, Certificate, Unwatched];
-    let incidents = kinds.map(|kind| json!(Incident::new(headline(kind))));
-    let open: Vec<_> = incidents
-        .into_iter()
-        .chain([of_later_release()])
-        .map(|incident| json!({"incident": incident, "affected": [], "recovering": []}))
-        .collect();
-    let saved: SavedIncidents = serde_json::from_value(json!({"open": open})).unwrap();
-    for (release, visible) in [(Release::V0_2, 1), (Release::V0_3, 3)] {
-        let file = json!(saved.clone().for_release(release));
-        assert_eq!(file["open"].as_array().unwrap().len(), visible);
-        assert_eq!(file["jobs"].is_array(), release == Release::V0_2);
-        let locale = Locale { zone: jiff::tz::TimeZone::UTC, url: String::new() };
-        let tracker = Tracker::new(locale, serde_json::from_value(file).unwrap(), [].into());
-        let mut restored: Vec<_> = tracker.open().iter().map(|one| one.headline.kind).collect();
-        restored.sort();
-        assert_eq!(restored, kinds);
-    }
+    let [down, job, certificate, unwatched] =
+        kinds.map(|kind| json!(Incident::new(headline(kind))));
+    let saved = |incident| json!({"incident": incident, "affected": [], "recovering": []});
+    let file = json!({
+        "open": [saved(down), saved(of_later_release())],
+        "later": [saved(certificate), saved(unwatched)],
+        "jobs": [job],
+    });
+    let saved: SavedIncidents = serde_json::from_value(file).unwrap();
+    let locale = Locale { zone: jiff::tz::TimeZone::UTC, url: String::new() };
+    let tracker = Tracker::new(locale, Some(saved), [].into());
+    let mut restored: Vec<_> = tracker.open().iter().map(|one| one.headline.kind).collect();
+    restored.sort();
+    assert_eq!(restored, kinds);
+    assert_eq!(json!(tracker.save())["open"].as_array().unwrap().len(), kinds.len());
 }
 
 /// Returns a headline as it returns from a monitor of a release without facts.

@@ -16,21 +16,21 @@ use crate::{Incident, register::Register};
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct SavedIncidents {
     open: Vec<SavedIncident>,
-    /// Further open incidents, see [`Self::for_release`].
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Further open incidents, of the kinds that releases up to 0.10.0 keep apart.
+    #[serde(default, skip_serializing)]
     later: Vec<SavedIncident>,
-    /// See [`SavedHosts::unanswered`].
-    #[serde(default)]
+    /// See [`SavedHosts::of_unanswered`].
+    #[serde(default, skip_serializing)]
     unanswered: Vec<u64>,
     #[serde(default)]
     hosts: Option<SavedHosts>,
     /// The tracker's clock at its last step, and that time in ms since the Unix epoch.
     #[serde(default)]
     pub(super) clock: Option<(Clock, u64)>,
-    /// The incidents of jobs and paths, if [`Self::for_release`] keeps them apart.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// The incidents of jobs and paths, which releases up to 0.10.0 may keep apart.
+    #[serde(default, skip_serializing)]
     jobs: Vec<Incident>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing)]
     mesh: Vec<Incident>,
 }
 
@@ -44,8 +44,8 @@ struct SavedIncident {
     well_since: BTreeMap<u64, Clock>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     services: BTreeMap<u64, Vec<String>>,
-    /// The groups of a page for several, see [`compat::without_groups`].
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    /// The groups of a page for several, which releases up to 0.10.0 take out of the incident.
+    #[serde(default, skip_serializing)]
     groups: BTreeSet<String>,
 }
 
@@ -64,13 +64,11 @@ impl SavedIncidents {
                 members
                     .filter(|member| member.is_affected == is_affected)
                     .map(|member| member.key)
-                    .chain(compat::finding_key(&open.incident).filter(|_| is_affected))
                     .collect()
             };
-            let (incident, groups) = compat::without_groups(open);
             SavedIncident {
-                incident,
-                groups,
+                incident: Incident::clone(&open.incident),
+                groups: BTreeSet::new(),
                 affected: keys(true),
                 recovering: keys(false),
                 services: open.services.clone(),
@@ -81,13 +79,7 @@ impl SavedIncidents {
                     .collect(),
             }
         };
-        Self {
-            open: open.iter().map(save).collect(),
-            unanswered: hosts.unanswered(),
-            hosts: Some(hosts),
-            clock,
-            ..Self::default()
-        }
+        Self { open: open.iter().map(save).collect(), hosts: Some(hosts), clock, ..Self::default() }
     }
 
     /// Adds the stored register, unless a release that does not update it has run since.

@@ -10,9 +10,7 @@ use std::{
 };
 
 use heartprobe_feature::worker::Worker;
-use heartprobe_incidents::{
-    Changes, Incident, Release, SavedIncidents, Tracker, register::RegisterState,
-};
+use heartprobe_incidents::{Changes, Incident, SavedIncidents, Tracker, register::RegisterState};
 use heartprobe_live::incidents::{RECENT, archive};
 use heartprobe_os::{clock, supervisor, threads};
 use heartprobe_storage::{
@@ -20,11 +18,10 @@ use heartprobe_storage::{
     file::{ReadError, SavedFile},
     reading::Reading,
 };
-use serde::{Deserialize, Serialize, de::IgnoredAny};
+use serde::{Deserialize, Serialize};
 
 use self::open_file::{IncidentOutline, OpenFile};
 use super::{register_file, saved_paths::SavedPaths};
-use crate::compat;
 
 const FILE: SavedFile = SavedFile {
     name: "open.json.gz",
@@ -53,8 +50,6 @@ pub struct OpenIncidents {
     format: u32,
     /// When it was written, ns since the Unix epoch. Its supplement names it by this.
     written: Option<u64>,
-    /// See [`compat::readable_by`].
-    pub readable_by: Release,
     #[serde(flatten)]
     pub incidents: SavedIncidents,
     pub paths: SavedPaths,
@@ -67,22 +62,14 @@ impl OpenIncidents {
         struct OtherFields {
             format: u32,
             written: Option<u64>,
-            readable_by: Option<Release>,
-            jobs: Option<IgnoredAny>,
             #[serde(default)]
             paths: SavedPaths,
         }
 
-        let OtherFields { format, written, readable_by, jobs, paths } =
+        let OtherFields { format, written, paths } =
             FILE.parse_json(json, |other: &OtherFields| other.format)?;
         let incidents = serde_json::from_slice(json).map_err(ReadError::Json)?;
-        Ok(Self {
-            format,
-            written,
-            readable_by: compat::readable_by(readable_by, jobs.is_some()),
-            incidents,
-            paths,
-        })
+        Ok(Self { format, written, incidents, paths })
     }
 }
 
@@ -179,7 +166,6 @@ pub struct IncidentStorage {
     writer: Worker<Batch>,
     /// The ended incidents of each batch that could not be written.
     results: mpsc::Receiver<Result<(), Vec<Arc<Incident>>>>,
-    readable_by: Release,
     is_writing: bool,
     /// The open incidents of the last write; `None`: it failed, or had paths.
     saved: Option<Vec<Arc<Incident>>>,
@@ -195,7 +181,6 @@ impl IncidentStorage {
     pub fn start(
         folder: PathBuf,
         max_archive_bytes: Arc<OnceLock<u64>>,
-        readable_by: Release,
         saved: Option<Vec<Arc<Incident>>>,
     ) -> io::Result<Self> {
         let (done, results) = mpsc::channel();
@@ -207,7 +192,7 @@ impl IncidentStorage {
             for Batch { register, open, outline, mut ended } in supervisor::messages(&inbox) {
                 let max_bytes = max_archive_bytes.get().copied().unwrap_or(u64::MAX);
                 // After a crash in between, an incident that is in both files has ended.
-                let written = append_ended(&folder, open.readable_by, &mut ended, max_bytes)
+                let written = append_ended(&folder, &mut ended, max_bytes)
                     .and_then(|()| file.write(&folder, &open, outline))
                     .and_then(|()| register_file::write(&folder, &mut journal, &register));
                 failures.record(&folder, &written);
@@ -218,7 +203,6 @@ impl IncidentStorage {
         Ok(Self {
             writer,
             results,
-            readable_by,
             is_writing: false,
             saved,
             revision: 0,
@@ -286,8 +270,7 @@ impl IncidentStorage {
             open: OpenIncidents {
                 format: FILE.format,
                 written: Some(clock::realtime()),
-                readable_by: self.readable_by,
-                incidents: tracker.save().for_release(self.readable_by),
+                incidents: tracker.save(),
                 paths,
             },
             outline,
@@ -324,32 +307,10 @@ impl IncidentStorage {
 }
 
 /// Appends the ended incidents to the archive, and clears them.
-fn append_ended(
-    folder: &Path,
-    readable_by: Release,
-    ended: &mut Vec<Arc<Incident>>,
-    max_bytes: u64,
-) -> io::Result<()> {
+fn append_ended(folder: &Path, ended: &mut Vec<Arc<Incident>>, max_bytes: u64) -> io::Result<()> {
     if !ended.is_empty() {
-        for incident in &mut *ended {
-            Arc::make_mut(incident).headline.downgrade(readable_by);
-        }
         archive::append(folder, ended, max_bytes)?;
         ended.clear();
     }
     Ok(())
-}
-
-#[test]
-fn storage_stays_readable_by_the_release_that_wrote_it() {
-    for (fields, release) in [
-        (r#""jobs": []"#, Release::V0_2),
-        (r#""unanswered": []"#, Release::V0_3),
-        (r#""readable_by": "0.2.0""#, Release::V0_2),
-        (r#""readable_by": "9.0.0""#, Release::V0_3),
-    ] {
-        let json = format!(r#"{{"format": 1, "open": [], {fields}}}"#);
-        let file = OpenIncidents::parse(json.as_bytes()).unwrap();
-        assert_eq!(file.readable_by, release, "{fields}");
-    }
 }

@@ -17,7 +17,6 @@ use heartprobe_storage::{
 };
 
 use super::hold::{decided, write_decision};
-use crate::orders::compat::later;
 
 /// How often the files of the hold are polled.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -41,6 +40,11 @@ pub(super) struct StorageState {
 
 pub(super) fn file(folder: &Path, name: &str) -> PathBuf {
     folder.join(format!("{name}.json"))
+}
+
+/// Returns the name of the file for a rule's older finished orders.
+pub(super) fn later(name: &str) -> Arc<str> {
+    format!("{name}.later").into()
 }
 
 /// Lists the folder of all rules, and creates it if necessary. Fails only if the folder may hold

@@ -1,13 +1,11 @@
 //! Divides the orders of a rule between its two files, so that a change rewrites few of them.
 //!
 //! `RULE.json` has the unfinished orders and the latest finished ones. These move in batches to
-//! `RULE.later.json`, which also has the kinds of incidents that an older release cannot parse.
-//! A journal would write less, but 0.9.0 reads only these two files, and must know after a
-//! downgrade which messages and commands are finished.
+//! `RULE.later.json`. Releases up to 0.10.0 have also left unfinished orders there.
 
 use std::{borrow::Cow, collections::HashSet};
 
-use heartprobe_incidents::{Evidence, Release};
+use heartprobe_incidents::Evidence;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -22,8 +20,8 @@ pub(super) const MAX_RECENT: usize = 25;
 pub(super) struct LaterFile {
     /// The ids of its finished orders.
     finished: HashSet<String>,
-    /// Its unfinished orders; `None` if the content is unknown or partly unreadable.
-    unfinished: Option<Vec<TargetOrders>>,
+    /// Whether its content is known, and wholly readable.
+    is_intact: bool,
 }
 
 /// An object, because a bare list would be taken for the orders of a removed rule.
@@ -35,30 +33,20 @@ struct LaterContent<O> {
 impl LaterFile {
     /// Returns the content of `RULE.json`, and that of this file if it must change. Empty content
     /// stands for no file.
-    pub fn divide(
-        &mut self,
-        orders: &[TargetOrders],
-        release: Release,
-    ) -> (Vec<u8>, Option<Vec<u8>>) {
-        let (finished, unfinished): (Vec<_>, Vec<_>) =
+    pub fn divide(&mut self, orders: &[TargetOrders]) -> (Vec<u8>, Option<Vec<u8>>) {
+        let (finished, mut main): (Vec<_>, Vec<_>) =
             orders.iter().partition(|orders| orders.is_done());
-        let is_readable = |orders: &&TargetOrders| orders.is_readable_by(release);
-        let (mut main, newer): (Vec<_>, Vec<_>) = unfinished.into_iter().partition(is_readable);
         let recent = finished.iter().copied();
         let recent: Vec<_> =
             recent.filter(|orders| !self.finished.contains(&orders.newest.id)).collect();
-        let is_unchanged = recent.len() <= MAX_RECENT
-            && recent.iter().all(is_readable)
-            && (!finished.is_empty() || self.finished.is_empty())
-            && self.unfinished.as_ref().is_some_and(|known| known.iter().eq(newer.iter().copied()));
-        if is_unchanged {
+        let is_obsolete = orders.is_empty() || finished.is_empty() && !self.finished.is_empty();
+        if self.is_intact && !is_obsolete && recent.len() <= MAX_RECENT {
             main.extend(recent);
             return (encode_main(&main), None);
         }
-        let ids = finished.iter().map(|orders| orders.newest.id.clone());
-        self.finished = ids.collect();
-        self.unfinished = Some(newer.iter().copied().cloned().collect());
-        let orders: Vec<_> = finished.into_iter().chain(newer).map(to_stored).collect();
+        self.finished = finished.iter().map(|orders| orders.newest.id.clone()).collect();
+        self.is_intact = true;
+        let orders: Vec<_> = finished.into_iter().map(to_stored).collect();
         let content = (!orders.is_empty()).then(|| encode(&LaterContent { orders }));
         (encode_main(&main), Some(content.unwrap_or_default()))
     }
@@ -107,19 +95,17 @@ pub(super) struct StoredOrders {
 impl StoredOrders {
     pub fn parse(main: Option<&[u8]>, later: Option<&[u8]>) -> Self {
         let mut failure = None;
-        let later = parse_file(later, &mut failure);
-        let (mut orders, unfinished): (Vec<_>, Vec<_>) =
-            later.into_iter().partition(TargetOrders::is_done);
-        let finished = orders.iter().map(|orders| orders.newest.id.clone());
+        let mut orders = parse_file(later, &mut failure);
+        let finished = orders.iter().filter(|orders| orders.is_done());
         let later = LaterFile {
-            finished: finished.collect(),
-            unfinished: failure.is_none().then(|| unfinished.clone()),
+            finished: finished.map(|orders| orders.newest.id.clone()).collect(),
+            is_intact: failure.is_none(),
         };
         let main = parse_file(main, &mut failure);
         // A host keeps its old end in the second file while it fails again.
         let current: HashSet<_> = main.iter().map(|orders| orders.newest.subject()).collect();
         orders.retain(|orders| !current.contains(&orders.newest.subject()));
-        orders.extend(main.into_iter().chain(unfinished));
+        orders.extend(main);
         Self { orders, later, failure }
     }
 }

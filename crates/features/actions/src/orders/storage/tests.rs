@@ -5,6 +5,7 @@ use std::{
 };
 
 use heartprobe_fleet::TargetId;
+use heartprobe_incidents::IncidentKind::{Certificate, Down, Unwatched};
 use heartprobe_live::events::Subject;
 
 use super::{
@@ -13,7 +14,7 @@ use super::{
     removed::{removed, targets},
     *,
 };
-use crate::{ActionEvent, ActionPhase};
+use crate::{ActionEvent, ActionPhase, orders::topic};
 
 #[test]
 fn orders_and_suspension_are_saved() {
@@ -41,21 +42,33 @@ fn orders_and_suspension_are_saved() {
 }
 
 #[test]
-fn newer_kinds_are_saved_apart_and_an_unreadable_order_spoils_no_other() {
-    use heartprobe_incidents::IncidentKind::{Certificate, Down, Unwatched};
-    let orders = [Down, Certificate, Unwatched].map(crate::orders::topic::tests::orders);
-    for (release, visible) in [(Release::V0_2, 1), (Release::V0_3, 2)] {
-        let folder = tempfile::tempdir().unwrap();
-        let open =
-            || ActionStorage::open(folder.path(), Arc::default()).unwrap().readable_by(release);
-        open().write_orders("page".into(), &orders);
-        let actions = folder.path().join("actions");
-        assert_eq!(removed(&actions, |_| false), [("page".into(), orders[..visible].to_vec())]);
-        let file = file(&actions, "page");
-        let text = fs::read_to_string(&file).unwrap();
-        fs::write(file, text.replacen('[', r#"[{"newest": "later"},"#, 1)).unwrap();
-        assert_eq!(open().read_orders("page"), orders);
-    }
+fn unreadable_order_spoils_no_other() {
+    let orders = [Down, Certificate, Unwatched].map(topic::tests::orders);
+    let folder = tempfile::tempdir().unwrap();
+    let open = || ActionStorage::open(folder.path(), Arc::default()).unwrap();
+    open().write_orders("page".into(), &orders);
+    let actions = folder.path().join("actions");
+    assert_eq!(removed(&actions, |_| false), [("page".into(), orders.to_vec())]);
+    let file = file(&actions, "page");
+    let text = fs::read_to_string(&file).unwrap();
+    fs::write(file, text.replacen('[', r#"[{"newest": "later"},"#, 1)).unwrap();
+    assert_eq!(open().read_orders("page"), orders);
+}
+
+#[test]
+fn unfinished_order_that_0_10_0_left_in_the_second_file_continues_and_ends() {
+    let folder = tempfile::tempdir().unwrap();
+    let open = || ActionStorage::open(folder.path(), Arc::default()).unwrap();
+    let mut orders = [topic::tests::orders(Unwatched)];
+    let content = serde_json::json!({"orders": orders});
+    open().write("page.later".into(), content.to_string().into());
+    let storage = open();
+    assert_eq!(storage.read_orders("page"), orders);
+    orders[0].newest.action = ActionPhase::End;
+    storage.write_orders("page".into(), &orders);
+    drop(storage);
+    let stored = open().read_orders("page");
+    assert!(stored.len() == 1 && stored[0].is_done());
 }
 
 #[test]

@@ -1,31 +1,18 @@
-//! Saved incidents as older releases read and write them.
+//! Reads the incidents that older releases have saved.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use heartprobe_fleet::TargetId;
 
-use super::{SavedIncident, SavedIncidents, hosts::SavedHosts};
+use super::{SavedIncident, hosts::SavedHosts};
 use crate::{
-    Incident, IncidentKind, IncidentScope, Pattern, Release, Severity,
-    tracker::{
-        life_cycle::{findings, paths},
-        values::OpenIncident,
-    },
+    Incident, IncidentKind, IncidentScope, Pattern, Severity,
+    tracker::life_cycle::{findings, paths},
 };
 
-/// Takes the groups out of a page for several. Release 0.5.0 ends that page, and must page for each
-/// group instead, which it does only if the incident does not name them.
-pub(super) fn without_groups(open: &OpenIncident) -> (Incident, BTreeSet<String>) {
-    let mut incident = Incident::clone(&open.incident);
-    let mut groups = BTreeSet::new();
-    if open.has_several_groups() {
-        groups.append(&mut incident.groups);
-    }
-    (incident, groups)
-}
-
-/// Returns the only member that release 0.4.0 gives to an incident of unwatched hosts.
-pub(super) fn finding_key(incident: &Incident) -> Option<u64> {
+/// Returns the only member that release 0.4.0 gives to an incident of unwatched hosts. Releases up
+/// to 0.10.0 save it beside the hosts.
+fn finding_key(incident: &Incident) -> Option<u64> {
     match &incident.headline.scope {
         scope @ IncidentScope::Unwatched(id) if scope.unwatched_cause().is_some() => {
             Some(findings::key(IncidentKind::Unwatched, id))
@@ -54,28 +41,7 @@ impl SavedIncident {
     }
 }
 
-impl SavedIncidents {
-    /// Arranges the incidents so that `release` continues those that it knows after a rollback.
-    /// The others go into the field `later`, which it ignores. Release 0.2.0 keeps the incidents of
-    /// jobs and paths apart, and without members.
-    pub fn for_release(mut self, release: Release) -> Self {
-        for saved in std::mem::take(&mut self.open) {
-            let headline = &saved.incident.headline;
-            let is_kept_apart = release == Release::V0_2
-                && headline.pattern == Pattern::Outage
-                && !headline.scope.has_waves();
-            match headline.scope {
-                _ if !release.knows(headline.kind) => self.later.push(saved),
-                IncidentScope::Job(_) if is_kept_apart => self.jobs.push(saved.incident),
-                IncidentScope::Mesh(_) if is_kept_apart => self.mesh.push(saved.incident),
-                _ => self.open.push(saved),
-            }
-        }
-        self
-    }
-}
-
-/// Gives an incident that 0.2.0 has kept apart its only member.
+/// Gives an incident of the fields `jobs` and `mesh` its only member.
 pub(super) fn migrate(incident: Incident) -> SavedIncident {
     let key = match &incident.headline.scope {
         IncidentScope::Job(id) => findings::key(incident.headline.kind, id),

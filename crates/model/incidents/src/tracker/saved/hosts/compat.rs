@@ -1,4 +1,4 @@
-//! Saved hosts as older releases read and write them.
+//! Reads the hosts that older releases have saved.
 //!
 //! A release without a register drops the field `has_register`, which shows that the register's
 //! file is outdated. Such a release saves only the failing hosts.
@@ -34,12 +34,5 @@ impl SavedHosts {
         self.departed.records.iter().any(|(departed_key, record)| {
             *departed_key == key && record.history.past != Past::Answered
         })
-    }
-
-    /// Returns the keys of hosts that have never answered, for 0.3.0.
-    pub fn unanswered(&self) -> Vec<u64> {
-        let all = self.departed.records.iter();
-        let stale = all.filter(|(_, record)| record.history.past == Past::NeverAnswered);
-        stale.map(|&(key, _)| key).collect()
     }
 }
