@@ -50,11 +50,6 @@ pub trait FleetView {
         false
     }
 
-    /// Returns whether a monitor is heard that always keeps the earlier of two twin incidents.
-    fn has_older_peer(&self) -> bool {
-        false
-    }
-
     /// Returns the members that other monitors have in the incident with this id.
     fn members_elsewhere(&self, _id: &str) -> Vec<Arc<crate::SharedMembers>> {
         Vec::new()

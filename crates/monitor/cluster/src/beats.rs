@@ -1,5 +1,4 @@
-//! How monitors tell each other the newest beats of services that they disagree on: by messages of the byte 252 and JSON. Older
-//! versions would refuse them, so they go only to those that [say](super::members::MemberStatus::hears_beats) that they understand.
+//! How monitors tell each other the newest beats of services that they disagree on: by messages of the byte 252 and JSON.
 //!
 //! After a reported failure, the monitors compare their last heartbeats, and the newest heartbeat
 //! decides. If their order is unknown, as when the sender has no boot id, the majority decides.

@@ -106,8 +106,6 @@ impl Cluster {
         let count = membership.members.len();
         let mut members = vec![MemberStatus::default(); count];
         members[membership.own].open_stream();
-        members[membership.own].hears_beats = true;
-        members[membership.own].confirms_up = true;
         members[membership.own].hears_majority = false;
         members[membership.own].clock_offset = Some(0);
         let members = Arc::new(watch::Sender::new(members.into()));
@@ -309,10 +307,8 @@ impl VoteExchange {
             for announcer in &mut announcers {
                 news.extend(announcer.news(&self.maintenance));
             }
-            if self.members.borrow()[to].hears_beats {
-                let heard = self.broadcast().take_beats(to);
-                news.extend(heard.chunks(MOST_BEATS).map(beats::encode));
-            }
+            let heard = self.broadcast().take_beats(to);
+            news.extend(heard.chunks(MOST_BEATS).map(beats::encode));
             for message in news {
                 let sent = timeout(SILENCE, stream.send(&message));
                 sent.await.context("it takes nothing")??;
@@ -388,10 +384,10 @@ impl VoteExchange {
         let mut message = TopicMessage::parse(from, bytes)?;
         if let Some(fields) = &message.fields {
             let offset = maintenance::hear(fields, &self.maintenance, SystemTime::now())?;
-            if self.members.borrow()[from].clock_offset != offset {
-                self.update(from, |member| member.clock_offset = offset);
+            if self.members.borrow()[from].clock_offset != Some(offset) {
+                self.update(from, |member| member.clock_offset = Some(offset));
             }
-            message.clock_offset = offset.unwrap_or(0);
+            message.clock_offset = offset;
         }
         let mut is_known = message.fields.is_some();
         for topic in &self.topics {

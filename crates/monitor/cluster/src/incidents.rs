@@ -165,7 +165,7 @@ mod tests {
         Topic::hear(&other, &message).unwrap();
         assert_eq!(other.peers(now), [incident("a").headline]);
         let as_hold = maintenance::hear(&message.fields.unwrap(), &decisions, SystemTime::now());
-        assert_eq!(as_hold.unwrap(), Some(0));
+        assert_eq!(as_hold.unwrap(), 0);
         assert_eq!(decisions.hold(), Maintenance::default().hold());
     }
 

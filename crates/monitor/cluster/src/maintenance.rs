@@ -1,11 +1,7 @@
 //! How monitors tell each other what operators have told one of them: by messages of the byte 254 and JSON.
 //!
 //! Each message carries its sender's clock, so that a maintenance has the same remaining time on a monitor whose clock differs.
-//! Older versions ignore that field, and do not send it.
-//!
-//! Windows spread through a cluster within two seconds. Clock skew between the monitors does not
-//! affect them, provided that all monitors are new enough to show clock offsets in `heartprobe
-//! cluster status`.
+//! Windows spread through a cluster within two seconds.
 
 use std::{
     sync::Arc,
@@ -34,13 +30,13 @@ pub struct MaintenanceMessage {
     #[serde(flatten)]
     decision: OperatorDecision,
     /// The sender's time, ms since the Unix epoch.
-    clock: Option<i64>,
+    clock: i64,
 }
 
 impl MaintenanceMessage {
     /// Returns a message that changes nothing.
     pub fn repeating(hold: Hold, now: SystemTime) -> Self {
-        Self { decision: OperatorDecision::Actions(hold), clock: Some(millis(now)) }
+        Self { decision: OperatorDecision::Actions(hold), clock: millis(now) }
     }
 }
 
@@ -73,7 +69,7 @@ impl AnnouncedMaintenance {
         let new = windows.iter().filter(is_new);
         let mut news: Vec<_> =
             new.map(|window| OperatorDecision::Maintenance((**window).clone())).collect();
-        // A repeated hold changes nothing, so it can carry the clock: older versions reject new kinds of messages.
+        // A repeated hold changes nothing, so it can carry the clock.
         let age = self.sent.and_then(|sent| now.duration_since(sent).ok());
         if hold != self.hold || age.is_none_or(|age| age >= CLOCK_INTERVAL) {
             news.push(OperatorDecision::Actions(hold));
@@ -81,7 +77,7 @@ impl AnnouncedMaintenance {
         }
         self.windows = windows;
         self.hold = hold;
-        let clock = Some(millis(now));
+        let clock = millis(now);
         news.into_iter()
             .map(|decision| {
                 json_message::encode(MAINTENANCE, &MaintenanceMessage { decision, clock })
@@ -90,7 +86,7 @@ impl AnnouncedMaintenance {
     }
 }
 
-/// Takes in the content of a message at `now`. Returns by how many seconds its sender's clock is ahead, if the message says so.
+/// Takes in the content of a message at `now`. Returns by how many seconds its sender's clock is ahead.
 ///
 /// # Errors
 /// If it is invalid.
@@ -98,16 +94,16 @@ pub fn hear(
     fields: &Value,
     maintenance: &Maintenance,
     now: SystemTime,
-) -> Result<Option<i64>, serde_json::Error> {
+) -> Result<i64, serde_json::Error> {
     let MaintenanceMessage { decision, clock } = MaintenanceMessage::deserialize(fields)?;
-    let offset = clock.map(|clock| whole_seconds(clock.saturating_sub(millis(now))));
+    let offset = whole_seconds(clock.saturating_sub(millis(now)));
     match decision {
         OperatorDecision::Maintenance(mut window) => {
             // A window that recurs follows the calendar of each monitor.
-            let shift = offset.filter(|_| window.repeat().is_none());
+            let shift = if window.repeat().is_none() { offset } else { 0 };
             let times = [&mut window.since, &mut window.until].into_iter();
             for time in times.filter(|time| **time != MaintenanceWindow::never()) {
-                let local_seconds = (millis(*time) / 1000 - shift.unwrap_or(0)).max(0) as u64;
+                let local_seconds = (millis(*time) / 1000 - shift).max(0) as u64;
                 *time = UNIX_EPOCH + Duration::from_secs(local_seconds.min(LAST_SECOND));
             }
             maintenance.add(window);

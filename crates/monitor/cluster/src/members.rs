@@ -42,17 +42,11 @@ pub struct MemberStatus {
     pub address: Option<SocketAddr>,
     /// Whether it can judge its targets, as far as it is known.
     pub is_fit: bool,
-    /// Whether it hears a majority of the monitors. Releases up to 0.4.0 do not say, and count as
-    /// if they did.
+    /// Whether it hears a majority of the monitors.
     pub hears_majority: bool,
     /// Why it cannot judge.
     pub reasons: Vec<Unfit>,
-    /// Whether it understands the [beats](super::beats) that others have heard. Older versions do not.
-    pub hears_beats: bool,
-    /// Whether it votes `up` explicitly on a host that another doubts. Releases up to 0.4.0
-    /// stay silent.
-    pub confirms_up: bool,
-    /// By how many seconds its clock is ahead of this monitor's. Older versions do not say.
+    /// By how many seconds its clock is ahead of this monitor's; `None` until it has said so.
     pub clock_offset: Option<i64>,
     /// What its targets are called; `None` until it is known.
     pub fleet: Option<Arc<FleetDigest>>,
@@ -71,8 +65,6 @@ impl Default for MemberStatus {
             is_fit: true,
             hears_majority: true,
             reasons: Vec::new(),
-            hears_beats: false,
-            confirms_up: false,
             clock_offset: None,
             fleet: None,
             warm_up: Duration::ZERO,
@@ -82,15 +74,13 @@ impl Default for MemberStatus {
 
 /// The first byte of a message in which a monitor describes itself. No ballot begins with it.
 const STATUS: u8 = 0xff;
-/// The bit that stands for `hears_beats` among those for reasons. Older versions ignore it.
-const HEARS_BEATS: u8 = 1 << 7;
 
-/// The bit of a monitor that hears no majority. It also calls itself unfit, so that older versions
-/// treat it alike and elect the same leader.
+/// Bits that are always sent, and never read. Without bit 7, a monitor of 0.10.0 passes on no
+/// [beats](super::beats). Without bit 5, it keeps the other twin of an incident, and both end.
+const ALWAYS_SET: u8 = 1 << 7 | 1 << 5;
+
+/// The bit of a monitor that hears no majority. Such a monitor is not sound.
 const IN_MINORITY: u8 = 1 << 6;
-
-/// The bit for `confirms_up`.
-const CONFIRMS_UP: u8 = 1 << 5;
 
 impl VotingRules {
     /// Tells whether enough monitors are heard, this one included, so that a target can be dead.
@@ -105,8 +95,7 @@ impl MemberStatus {
     /// Returns whether its votes count. With a link down, it still judges the hosts on other links.
     /// Its other votes are stale, though, so they must be marked and open to a veto.
     pub fn may_vote(&self, quorum: Quorum) -> bool {
-        self.is_fit
-            || self.reasons == [Unfit::LinkDown] && self.confirms_up && quorum == Quorum::Majority
+        self.is_fit || self.reasons == [Unfit::LinkDown] && quorum == Quorum::Majority
     }
 
     /// Returns whether it may lead, and take a shard.
@@ -133,8 +122,6 @@ impl MemberStatus {
     /// Notes that its votes are heard.
     pub fn open_stream(&mut self) {
         self.stream = VoteStream::Heard;
-        // It may have been replaced by an older version.
-        self.hears_beats = false;
         self.clock_offset = None;
         if self.presence == Presence::Left {
             // It is back, and the gossip does not know yet.
@@ -170,17 +157,14 @@ impl MemberStatus {
     /// ```text
     /// byte 0  255
     /// byte 1  1 if it is sound, else 0
-    /// byte 2  the reasons why not: a bit for each, the first of `Unfit::ALL` is the lowest; bit 7: it understands beats that
-    ///         others have heard; bit 6: it hears no majority; bit 5: it confirms `up`
+    /// byte 2  the reasons why not: a bit for each, the first of `Unfit::ALL` is the lowest;
+    ///         bit 6: it hears no majority; bits 5 and 7: always set
     /// byte 3… the digest of its fleet
     /// ```
     pub fn encode(&self) -> Vec<u8> {
         let reasons = self.reasons.iter().fold(0, |bits, &reason| bits | 1 << reason as u8);
-        let hears_beats = if self.hears_beats { HEARS_BEATS } else { 0 };
         let in_minority = if self.hears_majority { 0 } else { IN_MINORITY };
-        let confirms_up = if self.confirms_up { CONFIRMS_UP } else { 0 };
-        let mut message =
-            vec![STATUS, self.is_sound().into(), reasons | hears_beats | in_minority | confirms_up];
+        let mut message = vec![STATUS, self.is_sound().into(), reasons | in_minority | ALWAYS_SET];
         if let Some(fleet) = &self.fleet {
             fleet.encode(&mut message);
         }
@@ -199,8 +183,6 @@ impl MemberStatus {
         self.reasons = Unfit::ALL.into_iter().filter(is_reason).collect();
         self.hears_majority = is_fit == 1 || reasons & IN_MINORITY == 0;
         self.is_fit = is_fit == 1 || !self.hears_majority && self.reasons.is_empty();
-        self.hears_beats = reasons & HEARS_BEATS != 0;
-        self.confirms_up = reasons & CONFIRMS_UP != 0;
         self.fleet = Some(fleet.into());
         true
     }
@@ -223,7 +205,7 @@ impl MemberSet {
     /// Returns the heard monitors that may lack hosts of the monitor `own`, and confirm the others.
     pub fn with_other_lists(members: &[MemberStatus], own: usize) -> Self {
         let differs = |member: &MemberStatus| {
-            member.is_heard() && member.confirms_up && member.fleet != members[own].fleet
+            member.is_heard() && member.fleet.is_some() && member.fleet != members[own].fleet
         };
         (0..members.len()).filter(|&member| differs(&members[member])).collect()
     }
@@ -253,9 +235,9 @@ impl FromIterator<usize> for MemberSet {
 }
 
 #[test]
-fn minority_looks_unfit_only_to_older_releases() {
+fn monitor_in_a_minority_votes_but_is_not_sound() {
     let message = MemberStatus { hears_majority: false, ..MemberStatus::default() }.encode();
-    assert_eq!(message, [STATUS, 0, IN_MINORITY]);
+    assert_eq!(message, [STATUS, 0, 0b1110_0000]);
     let mut heard = MemberStatus::default();
     assert!(heard.update(&message) && heard.is_fit && !heard.is_sound());
     assert!(heard.may_vote(Quorum::Majority));

@@ -488,7 +488,6 @@ fn monitor_describes_itself() {
     let status = MemberStatus {
         is_fit: false,
         reasons: vec![Unfit::LinkDown, Unfit::BehindSchedule],
-        hears_beats: true,
         fleet: Some(digest(&[("web", &[1, 2])]).into()),
         ..MemberStatus::default()
     };

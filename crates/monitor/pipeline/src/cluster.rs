@@ -19,7 +19,6 @@ use heartprobe_web::api::cluster::{
 use tokio::sync::{oneshot, watch};
 
 use super::publisher::PublisherMessage;
-use crate::compat;
 
 /// A cluster as this monitor sees it.
 pub struct ClusterView {
@@ -87,11 +86,6 @@ impl ClusterView {
                 (FaultSubject { id: group.to_string(), title }, details)
             })
             .collect()
-    }
-
-    /// See [`compat::has_older_peer`].
-    pub fn has_older_peer(&self) -> bool {
-        compat::has_older_peer(&self.members.borrow())
     }
 
     /// Returns this monitor's part in naming incidents.

@@ -249,8 +249,7 @@ impl ClusterVerdicts {
         for member in MemberSet::with_other_lists(&members, self.own).iter() {
             self.differs_until[member] = now + VOTE_DELAY;
         }
-        let differs =
-            |&member: &usize| members[member].confirms_up && now < self.differs_until[member];
+        let differs = |&member: &usize| now < self.differs_until[member];
         self.agreement.set_differing((0..members.len()).filter(differs).collect())
     }
 

@@ -5,7 +5,6 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_cluster::members::MemberStatus;
 use heartprobe_fleet::Fleet;
 use heartprobe_live::snapshot::Live;
 use heartprobe_os::clock;
@@ -40,9 +39,4 @@ pub fn digest_of_sessions(live: &Live, fleet: &Fleet) -> u64 {
         (state, is_silent, restart.0, is_long.then_some(newest.at)).hash(&mut digest);
     }
     digest.finish()
-}
-
-/// Returns whether a monitor of release 0.4.0 or earlier is heard.
-pub fn has_older_peer(members: &[MemberStatus]) -> bool {
-    members.iter().any(|member| member.is_heard() && !member.confirms_up)
 }

@@ -294,7 +294,6 @@ impl IncidentDriver {
         self.report_unread_file();
         // Before the findings are read, which lack the content of such a file.
         view.unread_kinds = self.unread_kinds();
-        view.has_older_peer = self.cluster.as_deref().is_some_and(ClusterView::has_older_peer);
         let interval = if view.fleet().is_large() {
             LARGE_FLEET_FULL_READ_INTERVAL
         } else {

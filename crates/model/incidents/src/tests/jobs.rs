@@ -13,7 +13,6 @@ use crate::{text::Locale, *};
 struct Jobs {
     fleet: Arc<Fleet>,
     failing: Vec<Finding>,
-    has_older_peer: bool,
 }
 
 impl FleetView for Jobs {
@@ -43,10 +42,6 @@ impl FleetView for Jobs {
 
     fn findings(&self) -> Vec<Finding> {
         self.failing.clone()
-    }
-
-    fn has_older_peer(&self) -> bool {
-        self.has_older_peer
     }
 }
 
@@ -86,19 +81,8 @@ fn step_with(
     failing: Vec<Finding>,
     peers: &[Arc<Incident>],
 ) -> Vec<Arc<Incident>> {
-    let jobs = Jobs { fleet: Arc::default(), failing, has_older_peer: false };
-    step_in(tracker, second, role, &jobs, peers)
-}
-
-fn step_in(
-    tracker: &mut Tracker,
-    second: u64,
-    role: Role,
-    jobs: &Jobs,
-    peers: &[Arc<Incident>],
-) -> Vec<Arc<Incident>> {
     tracker.step(&Step {
-        view: jobs,
+        view: &Jobs { fleet: Arc::default(), failing },
         settings: &IncidentSettings::default(),
         now: Moment(second * 1_000_000_000),
         time: second * 1_000,
@@ -137,22 +121,17 @@ fn monitors_that_both_opened_an_incident_keep_the_first() {
 }
 
 #[test]
-fn earlier_twin_of_a_follower_yields_unless_an_older_release_would_keep_it() {
-    for has_older_peer in [false, true] {
-        let mut leader = tracker();
-        let mut follower = tracker();
-        let jobs = Jobs { fleet: Arc::default(), failing: dumps(1), has_older_peer };
-        for second in 1..25 {
-            step_in(&mut follower, second, Role::Follower, &jobs, &[]);
-            let failing = dumps((second > 12).into());
-            step_with(&mut leader, second, Role::Leader, failing, &[]);
-        }
-        let earlier = follower.open();
-        let later = leader.open();
-        assert!(earlier[0].headline.opened < later[0].headline.opened);
-        let kept = step_in(&mut follower, 25, Role::Follower, &jobs, &later);
-        assert_eq!(kept, if has_older_peer { earlier } else { later });
+fn earlier_twin_of_a_follower_yields() {
+    let mut leader = tracker();
+    let mut follower = tracker();
+    for second in 1..25 {
+        step_with(&mut follower, second, Role::Follower, dumps(1), &[]);
+        step_with(&mut leader, second, Role::Leader, dumps((second > 12).into()), &[]);
     }
+    let earlier = follower.open();
+    let later = leader.open();
+    assert!(earlier[0].headline.opened < later[0].headline.opened);
+    assert_eq!(step_with(&mut follower, 25, Role::Follower, dumps(1), &later), later);
 }
 
 #[test]

@@ -10,7 +10,7 @@ fn hear(
     bytes: &[u8],
     maintenance: &Maintenance,
     now: SystemTime,
-) -> Option<Result<Option<i64>, serde_json::Error>> {
+) -> Option<Result<i64, serde_json::Error>> {
     let fields = TopicMessage::parse(0, bytes).unwrap().fields?;
     Some(super::hear(&fields, maintenance, now))
 }
@@ -54,11 +54,7 @@ fn later_decision_reaches_every_monitor_once() {
     assert!(hear(b"\0", &other, now).is_none());
 }
 
-fn heard(
-    window: MaintenanceWindow,
-    clock: Option<i64>,
-    now: SystemTime,
-) -> (Option<i64>, Maintenance) {
+fn heard(window: MaintenanceWindow, clock: i64, now: SystemTime) -> (i64, Maintenance) {
     let decision = OperatorDecision::Maintenance(window);
     let message = json_message::encode(MAINTENANCE, &MaintenanceMessage { decision, clock });
     let maintenance = Maintenance::default();
@@ -70,26 +66,13 @@ fn maintenance_keeps_its_remaining_time_on_another_clock() {
     let now = now();
     for (theirs, expected) in [(now - HOUR, -3600), (now + HOUR, 3600), (now, 0)] {
         let arrived = now + Duration::from_millis(300);
-        let (offset, maintenance) = heard(window(theirs), Some(millis(theirs)), arrived);
-        assert_eq!(offset, Some(expected));
+        let (offset, maintenance) = heard(window(theirs), millis(theirs), arrived);
+        assert_eq!(offset, expected);
         assert_eq!(*maintenance.current(), [Arc::new(window(now))]);
     }
     for absurd in [i64::MIN, i64::MAX] {
-        heard(window(now), Some(absurd), now);
+        heard(window(now), absurd, now);
     }
-}
-
-/// Older versions send and expect a bare [`OperatorDecision`].
-#[test]
-fn older_versions_understand_and_are_understood() {
-    let maintenance = Maintenance::default();
-    let now = now();
-    let old = json_message::encode(MAINTENANCE, &window(now));
-    assert_eq!(hear(&old, &maintenance, now).unwrap().unwrap(), None);
-    let news = AnnouncedMaintenance::default().news(&maintenance, now);
-    let read = |at: usize| json_message::decode(MAINTENANCE, &news[at]).unwrap().unwrap();
-    assert!(matches!(read(0), OperatorDecision::Maintenance(read) if read == window(now)));
-    assert!(matches!(read(1), OperatorDecision::Actions(hold) if hold == Hold::default()));
 }
 
 #[test]

@@ -60,7 +60,6 @@ pub struct LiveView<'a> {
     time: u64,
     /// A restored verdict is older than that, but was not confirmed meanwhile.
     uptime: Duration,
-    pub has_older_peer: bool,
     /// The kinds of findings whose stored file is still being read.
     pub unread_kinds: Vec<IncidentKind>,
 }
@@ -78,7 +77,6 @@ impl<'a> LiveView<'a> {
             flapping: overview.flapping_targets(),
             disputed: overview.disputed_targets(),
             changed: None,
-            has_older_peer: false,
             unread_kinds: Vec::new(),
             outages: live.extensions.board(),
             obstacles: live.extensions.board(),
@@ -292,10 +290,6 @@ impl FleetView for LiveView<'_> {
         fleet
             .target(host)
             .is_some_and(|target| board.is_unannounced_elsewhere(fleet.key_of(target)))
-    }
-
-    fn has_older_peer(&self) -> bool {
-        self.has_older_peer
     }
 
     fn members_elsewhere(&self, id: &str) -> Vec<Arc<SharedMembers>> {

@@ -8,7 +8,6 @@ use super::{Placement, draft, scopes};
 use crate::{
     Headline, IncidentScope, Pattern, Rule, text,
     tracker::{
-        compat,
         due::{facts::Facts, standing::Standing, waiting::Need},
         values::{Decision, OpenIncident, sort},
     },
@@ -36,8 +35,8 @@ pub fn place(facts: &Facts<'_>, mut part: Decision, whole: &Decision) -> (Placem
         };
         draft.pattern == Pattern::NeverAnswered
             && offer.severity == draft.severity
-            && (compat::is_ticket_as_finding(offer)
-                || offer.rule == Rule::NeverAnswered && part.hosts.iter().all(is_covered))
+            && offer.rule == Rule::NeverAnswered
+            && part.hosts.iter().all(is_covered)
             && offer.scope.unwatched_cause() == Some(&cause)
     };
     if let Some(offer) = facts.offers.iter().position(is_same_ticket) {

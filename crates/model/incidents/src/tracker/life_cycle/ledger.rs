@@ -14,7 +14,6 @@ use crate::{
     Headline, Incident, Milestone, Pattern,
     text::{self, Locale},
     tracker::{
-        compat,
         grouping::{Placement, limit},
         thresholds::{CATCH_UP, FOLLOWER_DELAY, MAX_NAMES, MAX_VERDICT_WAIT},
         values::{Changes, Clock, OpenIncident, Role, START, Step, Times},
@@ -91,7 +90,7 @@ impl Ledger {
 
     /// Sets how long this monitor leaves new incidents to others.
     pub fn take_role(&mut self, step: &Step<'_>) {
-        self.yields = step.role == Role::Follower && compat::may_yield(step.view);
+        self.yields = step.role == Role::Follower;
         if step.role == Role::Unable {
             self.interrupted = self.clock;
             self.watching = self.clock;
