@@ -6,7 +6,6 @@
 //! ends a window with a wider selector only if that window covers no other host.
 
 mod clock_steps;
-mod compat;
 mod hosts;
 mod list;
 mod window;
@@ -296,9 +295,6 @@ fn merge(
     window: MaintenanceWindow,
     now: SystemTime,
 ) -> bool {
-    if window.has_lost_its_hosts() && !window.ended {
-        return false;
-    }
     match kept.iter_mut().find(|known| known.id == window.id) {
         Some(known) if known.ended => return false,
         Some(known) if window.ended => *known = Arc::new(window),

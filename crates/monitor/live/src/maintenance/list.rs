@@ -4,13 +4,14 @@
 //! `ID@NUMBER`. A list only ever shrinks, so monitors agree by keeping the hosts that are on both copies.
 
 use std::{
+    collections::BTreeMap,
     sync::Arc,
     time::{Duration, SystemTime},
 };
 
 use serde::{Deserialize, Serialize};
 
-use super::{MaintenanceWindow, compat};
+use super::MaintenanceWindow;
 
 /// The most hosts of one part. Each takes up to 21 bytes of a message, which holds 64 KiB.
 const PART_SIZE: usize = 2_000;
@@ -46,7 +47,7 @@ impl HostList {
         let parts = self.keys.chunks(PART_SIZE).enumerate();
         let window = |(number, keys): (usize, &[u64])| MaintenanceWindow {
             id: format!("{id}@{number}"),
-            labels: compat::planned_labels(),
+            labels: BTreeMap::new(),
             reason: reason.to_owned(),
             since,
             until: until.unwrap_or_else(MaintenanceWindow::never),

@@ -98,11 +98,12 @@ fn target_group_or_labels_select_targets() {
 }
 
 #[test]
-fn posix_zone_is_saved_where_older_monitors_ignore_it() {
+fn posix_zone_is_saved_and_is_read_from_its_earlier_field() {
     let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
     let repeat = Repeat { cron: Recurrence::parse("0 2 * * *", zone).unwrap(), duration: HOUR };
-    let written = serde_json::to_value(&repeat).unwrap();
-    assert!(written["time_zone"].is_null());
+    let mut written = serde_json::to_value(&repeat).unwrap();
+    assert_eq!(serde_json::from_value::<Repeat>(written.clone()).unwrap(), repeat);
+    written["zone_rule"] = written["time_zone"].take();
     assert_eq!(serde_json::from_value::<Repeat>(written).unwrap(), repeat);
 }
 
@@ -143,12 +144,9 @@ fn later_window_waits_for_its_time() {
 }
 
 #[test]
-fn older_monitors_silence_no_host_for_a_plan_and_cannot_spoil_it() {
+fn plan_is_saved() {
     let written = serde_json::to_string(&nightly()).unwrap();
     assert_eq!(serde_json::from_str::<MaintenanceWindow>(&written).unwrap(), nightly());
-    let as_they_read_it = MaintenanceWindow { plan: None, ..nightly() };
-    assert!(as_they_read_it.targets(&mut TargetSearch::new(&fleet())).is_empty());
-    assert!(!Maintenance::default().add(as_they_read_it));
 }
 
 #[test]
@@ -261,18 +259,6 @@ fn list_has_no_time_limit_and_no_monitor_brings_a_host_back() {
     assert!(!maintenance.add(whole));
     assert!(maintenance.current().is_empty());
     assert!(maintenance.windows()[0].until < in_ten_years, "it expires");
-}
-
-#[test]
-fn older_monitors_silence_no_host_for_a_list_and_cannot_spoil_it() {
-    let as_they_read_it = MaintenanceWindow { list: None, ..known_dead("a", &[0]) };
-    let targets = as_they_read_it.targets(&mut TargetSearch::new(&fleet()));
-    assert!(targets.is_empty());
-    let maintenance = Maintenance::default();
-    assert!(!maintenance.add(as_they_read_it.clone()));
-    assert!(maintenance.add(known_dead("a", &[0])));
-    assert!(!maintenance.add(as_they_read_it));
-    assert_eq!(covered(&maintenance), [0]);
 }
 
 #[test]

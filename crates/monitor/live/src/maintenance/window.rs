@@ -10,7 +10,7 @@ use heartprobe_fleet::{TargetSearch, TargetSet, matchers::LabelMatchers};
 use heartprobe_time::{calendar, calendar::Recurrence};
 use serde::{Deserialize, Serialize};
 
-use super::{HostList, compat};
+use super::HostList;
 
 /// The last second that RFC 3339 can express: the end of a window that recurs for ever.
 pub const LAST_SECOND: u64 = 253_402_300_799;
@@ -20,7 +20,8 @@ pub const LAST_SECOND: u64 = 253_402_300_799;
 pub struct MaintenanceWindow {
     /// Identifies the window on all monitors of a cluster.
     pub id: String,
-    /// The labels that its targets have, `group` and `target` among them.
+    /// The labels that its targets have, `group` and `target` among them. A plan or a list
+    /// replaces them.
     pub labels: BTreeMap<String, String>,
     /// Why, for people.
     pub reason: String,
@@ -69,19 +70,18 @@ pub struct Repeat {
 struct WrittenRepeat {
     cron: String,
     time_zone: Option<String>,
-    /// A zone without a name. See [`compat::zone_fields`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Where releases up to 0.10.0 write a zone without a name.
+    #[serde(default, skip_serializing)]
     zone_rule: Option<String>,
     seconds: u32,
 }
 
 impl From<Repeat> for WrittenRepeat {
     fn from(Repeat { cron, duration }: Repeat) -> Self {
-        let (time_zone, zone_rule) = compat::zone_fields(cron.zone());
         Self {
             cron: cron.expression().to_owned(),
-            time_zone,
-            zone_rule,
+            time_zone: calendar::zone_text(cron.zone()),
+            zone_rule: None,
             seconds: duration.as_secs() as u32,
         }
     }
@@ -114,7 +114,7 @@ impl MaintenanceWindow {
     ) -> Self {
         Self {
             id,
-            labels: compat::planned_labels(),
+            labels: BTreeMap::new(),
             reason,
             since,
             until: until.unwrap_or_else(Self::never),

@@ -335,11 +335,11 @@ async fn end_maintenance(
     let now = SystemTime::now();
     for &window in &windows {
         let series = added.iter().find(|series| query.planned && series.id == window.series());
-        // Older monitors understand only the first entry.
-        live.maintenance.add(series.map_or(window, |series| series).ended_at(now));
-        if let Some(end) = window.end_of_overlapping(now).filter(|_| series.is_none()) {
-            live.maintenance.add(end);
-        }
+        let end = match series {
+            Some(series) => series.ended_at(now),
+            None => window.end_of_overlapping(now).unwrap_or_else(|| window.ended_at(now)),
+        };
+        live.maintenance.add(end);
         let goes_on = |current: &Arc<MaintenanceWindow>| {
             current.id == window.id
                 || window.repeat().is_some()
