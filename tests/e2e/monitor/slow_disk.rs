@@ -298,7 +298,7 @@ fn page_of_a_job_ends_while_an_unrelated_file_is_unread() {
     let (site, daemon) = Site::start(&net);
     let mut slow = SlowFiles::default();
     let daemon = daemon.restart_unready(Signal::TERM, || {
-        slow = SlowFiles::new([site.storage.join("action-history.json.gz")]);
+        slow = SlowFiles::new([site.storage.join("action-steps.jsonl")]);
     });
     daemon.until("an answer", WITHIN, |scrape| scrape.state(LATER) == Some(State::Up));
     until_job(&daemon, "backup", "failed");

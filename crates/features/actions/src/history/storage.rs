@@ -16,6 +16,7 @@ use heartprobe_os::memory;
 use heartprobe_storage::{
     disk,
     failure_log::{FailureLog, Messages},
+    file,
     reading::Reading,
 };
 use tokio::time::{Instant, sleep};
@@ -45,8 +46,8 @@ pub struct SavedSteps {
 #[derive(Default)]
 struct Written {
     steps: StepFile,
-    /// The number of the newest record in the copy for 0.9.0.
-    copied: u64,
+    /// Whether [`compat::FILE`] was read. It is removed once `steps` has its records.
+    has_old_file: bool,
 }
 
 /// Reads the records of earlier runs.
@@ -56,10 +57,9 @@ pub async fn read(folder: &Path) -> Reading<SavedSteps> {
     let read = move || {
         let log = ActionLog::default();
         let steps = StepFile::read(&folder, &log);
-        let is_copied = compat::merge_copy(&folder, &log);
-        let copied = if is_copied { log.newest() } else { 0 };
+        let has_old_file = compat::merge(&folder, &log);
         memory::trim();
-        let written = Written { steps, copied };
+        let written = Written { steps, has_old_file };
         SavedSteps { log, written }
     };
     Reading::start(paths.into(), read).await
@@ -92,15 +92,16 @@ impl HistoryStorage {
 
     /// Returns a function that saves the current records. It needs no lock of the log, so it may
     /// run at a low priority.
-    fn writer(&self, is_last: bool) -> impl FnOnce() -> io::Result<()> + use<> {
+    fn writer(&self) -> impl FnOnce() -> io::Result<()> + use<> {
         let storage = self.clone();
         let records = self.board.log.numbered();
         move || {
             let folder = &storage.folder;
             let mut written = storage.written();
             written.steps.save(folder, &records)?;
-            if is_last && records.last().is_some_and(|last| last.0 > written.copied) {
-                compat::write_copy(folder, &records)?;
+            if std::mem::take(&mut written.has_old_file) {
+                // If it stays, the next run finds no new record in it.
+                let _ = file::remove(&folder.join(compat::FILE.name));
             }
             Ok(())
         }
@@ -117,7 +118,7 @@ impl HistoryStorage {
                 return;
             };
             let began = Instant::now();
-            let written = disk::in_background(Box::new(self.writer(false))).await;
+            let written = disk::in_background(Box::new(self.writer())).await;
             failures.record(&self.folder, &written);
             if written.is_ok() {
                 saved = newest;
@@ -132,6 +133,6 @@ impl HistoryStorage {
     /// Saves the log when the monitor stops.
     pub async fn save_last(self) {
         // An earlier save has logged the failure.
-        let _ = disk::with_timeout(self.writer(true)).await;
+        let _ = disk::with_timeout(self.writer()).await;
     }
 }

@@ -1,6 +1,5 @@
 use std::{fs, os::unix::fs::MetadataExt as _};
 
-use heartprobe_storage::file::unpack;
 use serde_json::{Value, json};
 
 use super::*;
@@ -26,7 +25,7 @@ impl HistoryStorage {
 
     fn save(&self, ids: impl IntoIterator<Item = u64>) {
         ids.into_iter().for_each(|id| self.add(step(id)));
-        self.writer(false)().unwrap();
+        self.writer()().unwrap();
     }
 
     fn records(&self) -> Vec<Arc<ActionRecord>> {
@@ -96,31 +95,16 @@ async fn file_that_is_cut_anywhere_loses_only_its_last_step() {
 }
 
 #[tokio::test]
-async fn downgrade_and_upgrade_lose_and_double_nothing() {
+async fn steps_of_the_old_file_move_into_the_new_one_and_none_is_doubled() {
     let folder = tempfile::tempdir().unwrap();
-    let write_old = |ids: &[u64]| {
-        let records: Vec<_> = ids.iter().copied().map(step).collect();
-        let content = json!({"format": 1, "records": records});
-        compat::FILE.replace_json(folder.path(), &content).unwrap();
-    };
-    write_old(&[1]);
-    let storage = HistoryStorage::start(folder.path()).await;
-    let mut finished = step(2);
-    finished["step"] = "finished".into();
-    finished["output"] = "declined".into();
-    storage.add(finished.clone());
-    storage.writer(true)().unwrap();
-    let copy = fs::File::open(folder.path().join(compat::FILE.name)).unwrap();
-    let copy: Value = serde_json::from_slice(&unpack(copy, 1 << 20).unwrap()).unwrap();
-    assert_eq!(copy, json!({"format": 1, "records": [step(1), finished]}));
-
-    // 0.9.0 drops the step that it does not know, and adds one.
-    write_old(&[1, 3]);
+    HistoryStorage::start(folder.path()).await.save(1..=2);
+    let content = json!({"format": 1, "records": [step(1), step(3)]});
+    compat::FILE.replace_json(folder.path(), &content).unwrap();
     for _ in 0..2 {
         let storage = HistoryStorage::start(folder.path()).await;
         assert_eq!(storage.ids(), [1, 2, 3]);
-        assert_eq!(storage.records()[1].output.as_deref(), Some("declined"));
         storage.save([]);
+        assert!(!folder.path().join(compat::FILE.name).exists());
     }
     let steps = fs::read_to_string(folder.path().join(step_file::NAME)).unwrap();
     assert_eq!(steps.lines().count(), 3);
