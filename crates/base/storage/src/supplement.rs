@@ -6,7 +6,7 @@
 //!
 //! A supplement has two files, which are overwritten in turn. A kill, a power cut or a backup can
 //! tear one, and then its checksum is wrong and the other one counts. Each names the version of
-//! its base, so a new base outdates both, whichever release has written it.
+//! its base, so a new base outdates both.
 
 use std::{
     cmp::Reverse,
@@ -14,7 +14,6 @@ use std::{
     io::{self, Read as _, Write},
     os::unix::fs::{MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
-    time::{Duration, Instant},
 };
 
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
@@ -41,7 +40,6 @@ pub struct SupplementWriter {
     base: u64,
     /// The number of successful writes.
     count: u64,
-    began: Instant,
 }
 
 impl Supplement {
@@ -59,7 +57,7 @@ impl Supplement {
                 if error.kind() != io::ErrorKind::NotFound {
                     let _ = unread::set_aside(&path);
                     tracing::warn!(
-                        "cannot read {}: {error}; the last minutes of the previous run may be lost",
+                        "cannot read {}: {error}; the latest state of the previous run may be lost",
                         path.display()
                     );
                 }
@@ -83,7 +81,7 @@ impl Supplement {
     /// Returns the writer for a `base` that has just been saved. No earlier version of the base may
     /// have had that number.
     pub fn writer(&self, folder: &Path, base: u64) -> SupplementWriter {
-        SupplementWriter { paths: self.paths(folder), base, count: 0, began: Instant::now() }
+        SupplementWriter { paths: self.paths(folder), base, count: 0 }
     }
 
     /// Removes both files after the last base of a run. If they stay, they are ignored.
@@ -95,11 +93,6 @@ impl Supplement {
 }
 
 impl SupplementWriter {
-    /// Returns how long ago the base was saved.
-    pub fn age_of_base(&self) -> Duration {
-        self.began.elapsed()
-    }
-
     /// Overwrites the older file with the output of `write`, and waits until the disk has it.
     ///
     /// # Errors

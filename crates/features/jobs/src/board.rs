@@ -92,8 +92,6 @@ pub struct JobBoard {
     version: AtomicU64,
     /// Only readers take this lock.
     survey: Mutex<Survey>,
-    /// How many jobs had a fault in the last survey.
-    faulty: AtomicU64,
     clock: fn() -> WallClock,
 }
 
@@ -107,7 +105,6 @@ impl Default for JobBoard {
             has_listened: false.into(),
             version: 0.into(),
             survey: Mutex::default(),
-            faulty: 0.into(),
             clock: WallClock::read,
         }
     }

@@ -1,18 +1,4 @@
-//! Reads what release 0.2.0 has stored, and keeps the storage useful to older releases.
-
-use std::time::Duration;
-
-use crate::board::JobBoard;
-
-/// The records are saved again after this time, because releases up to 0.9.0 read only their files.
-/// After a kill, such a release takes the time since then for an outage, which excuses reports.
-pub const MAX_AGE_OF_COVERAGE: Duration = Duration::from_mins(5);
-
-/// Returns how many jobs have a fault. When that changes, the records are saved before
-/// [`MAX_AGE_OF_COVERAGE`], so that such a release does not excuse a missed run that has paged.
-pub fn faulty_jobs(board: &JobBoard) -> u64 {
-    board.last_faulty()
-}
+//! Reads what release 0.2.0 has stored.
 
 /// Returns whether `stored` is how 0.2.0 wrote this rhythm, which has a POSIX zone.
 pub fn is_same_rhythm(stored: &str, rhythm: &str) -> bool {

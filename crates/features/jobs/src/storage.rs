@@ -124,9 +124,6 @@ fn read_files(folder: &Path) -> Option<SavedJobs> {
     })
 }
 
-/// A [`JobBoard::version`], and the [`compat::faulty_jobs`] at that time.
-type Revision = (u64, u64);
-
 /// The files.
 struct JobFiles {
     folder: PathBuf,
@@ -136,8 +133,8 @@ struct JobFiles {
     changed: BTreeMap<String, Arc<JobRecord>>,
     /// Whether [`RECENT`] is known to exist without content.
     is_recent_empty: bool,
-    /// The records that are on disk, and the writer of their [`COVERAGE`].
-    saved: Option<(Revision, SupplementWriter)>,
+    /// The [`JobBoard::version`] that is on disk, and the writer of its [`COVERAGE`].
+    saved: Option<(u64, SupplementWriter)>,
 }
 
 impl JobFiles {
@@ -157,12 +154,11 @@ impl JobFiles {
         if board.is_empty() && !exists {
             return Ok(());
         }
-        let revision = (board.version(), compat::faulty_jobs(board));
+        let version = board.version();
         if let Some((saved, writer)) = &mut self.saved
-            && *saved == revision
+            && *saved == version
             && exists
             && !is_final
-            && writer.age_of_base() < compat::MAX_AGE_OF_COVERAGE
         {
             let json = serde_json::to_vec(&board.current_coverage())?;
             if writer.write(&|file| file.write_all(&json)).is_ok() {
@@ -172,7 +168,7 @@ impl JobFiles {
         self.saved = None;
         let written = clock::realtime();
         self.save_records(board, exists, is_final, written)?;
-        self.saved = Some((revision, COVERAGE.writer(&self.folder, written)));
+        self.saved = Some((version, COVERAGE.writer(&self.folder, written)));
         if is_final {
             COVERAGE.remove(&self.folder);
         }

@@ -4,7 +4,7 @@
 use std::{
     collections::{BTreeMap, HashMap},
     ops::Range,
-    sync::{Arc, MutexGuard, PoisonError, atomic::Ordering::Relaxed},
+    sync::{Arc, MutexGuard, PoisonError},
 };
 
 use super::{JobBoard, JobTable};
@@ -74,12 +74,6 @@ impl JobBoard {
         self.survey(now).readings.clone()
     }
 
-    /// Returns how many jobs had a fault when they were last judged. It takes no lock, so a thread
-    /// with a low priority cannot hold up pages.
-    pub fn last_faulty(&self) -> u64 {
-        self.faulty.load(Relaxed)
-    }
-
     /// Judges all jobs at `now`.
     pub fn survey(&self, now: u64) -> MutexGuard<'_, Survey> {
         let mut survey = self.survey.lock().unwrap_or_else(PoisonError::into_inner);
@@ -124,7 +118,6 @@ impl JobBoard {
         }
         survey.version = version;
         survey.sum_up();
-        self.faulty.store(survey.faulty.len() as u64, Relaxed);
         survey
     }
 }

@@ -154,20 +154,7 @@ async fn records_are_rewritten_if_the_coverage_cannot_be_saved_alone() {
 }
 
 #[tokio::test]
-async fn file_of_0_9_0_outranks_the_coverage_from_before_the_downgrade() {
-    let folder = tempfile::tempdir().unwrap();
-    let (board, mut files) = start(folder.path(), 1).await;
-    for _ in 0..3 {
-        listen(&board, &mut files);
-    }
-    let coverage = serde_json::json!({"time": {"start": 1, "end": 7}, "gaps": []});
-    let old = serde_json::json!({"format": 1, "boot_id": "", "coverage": coverage, "records": {}});
-    ALL.replace_json(folder.path(), &old).unwrap();
-    assert_eq!(listened_until(folder.path()), 7);
-}
-
-#[tokio::test]
-async fn release_0_9_0_learns_that_the_monitor_listened_for_a_missed_run() {
+async fn kill_does_not_excuse_a_missed_run() {
     let folder = tempfile::tempdir().unwrap();
     let (board, mut files) = start(folder.path(), 1).await;
     report(&board, Outcome::SUCCESS);
@@ -177,6 +164,5 @@ async fn release_0_9_0_learns_that_the_monitor_listened_for_a_missed_run() {
         board.listen(now, true);
     }
     files.save(&board, false).unwrap();
-    COVERAGE.remove(folder.path());
     assert_eq!(listened_until(folder.path()), now);
 }

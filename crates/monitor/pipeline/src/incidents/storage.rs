@@ -261,8 +261,7 @@ impl IncidentStorage {
         {
             return false;
         }
-        let is_changing = !paths.is_empty() || tracker.is_counting();
-        let outline = (!is_last).then(|| IncidentOutline::of(self.revision, is_changing, &open));
+        let outline = (!is_last).then(|| IncidentOutline::of(self.revision, &open));
         // Paths change with each ping, and the file must not keep the last of them.
         self.saved = paths.is_empty().then_some(open);
         self.is_writing = self.writer.send(Batch {

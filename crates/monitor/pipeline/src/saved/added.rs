@@ -1,13 +1,11 @@
 //! The targets that a large fleet has gained since its counters were saved. After a kill, the next
 //! run must not take them for hosts that have never answered.
 
-use std::{io, path::Path, time::Instant};
+use std::{io, path::Path};
 
 use heartprobe_fleet::{Fleet, TargetId};
 use heartprobe_storage::file::{self, SavedFile};
 use serde::{Deserialize, Serialize};
-
-use crate::compat::MAX_AGE_OF_ADDED;
 
 const FILE: SavedFile = SavedFile {
     name: "added.json.gz",
@@ -26,8 +24,6 @@ pub struct AddedTargets {
     pub targets: Vec<TargetId>,
     #[serde(skip)]
     changes: usize,
-    #[serde(skip)]
-    first_change: Option<Instant>,
 }
 
 impl AddedTargets {
@@ -42,16 +38,11 @@ impl AddedTargets {
         let changed = new.changes_since(old)?;
         self.format = FILE.format;
         self.changes += changed.len();
-        self.first_change.get_or_insert_with(Instant::now);
         (self.changes <= MAX_CHANGES).then(|| {
             let targets = changed.into_iter().filter_map(|number| new.target(number));
             self.targets.extend(targets.map(|target| new.id_of(target)));
             self
         })
-    }
-
-    pub fn is_overdue(&self) -> bool {
-        self.first_change.is_some_and(|at| at.elapsed() >= MAX_AGE_OF_ADDED)
     }
 
     pub fn save(&self, folder: &Path) -> io::Result<()> {

@@ -77,6 +77,8 @@ enum Record<'a> {
     Service(&'a str, SavedSession),
     /// A silent service of the target before, and its [`CarriedSilence`].
     Silence(&'a str, u64),
+    /// The scheduled pings of the target before, and how many of them were missed.
+    Scheduled(u32, u32),
 }
 
 impl Record<'_> {
@@ -213,7 +215,8 @@ impl SavedCounters {
                 Record::Target(..)
                 | Record::TargetRtt(..)
                 | Record::Service(..)
-                | Record::Silence(..) => break,
+                | Record::Silence(..)
+                | Record::Scheduled(..) => break,
             }
         }
         metrics.set_totals(groups.into_iter(), series);
@@ -260,9 +263,8 @@ impl SavedCounters {
                         restore_session(live, index, service, session);
                     }
                 }
-                Record::Silence(SCHEDULED_PINGS, counts) => {
-                    let states = &live.observed.target_states;
-                    states.set_scheduled(target, counts as u32, (counts >> 32) as u32);
+                Record::Scheduled(pings, missed) => {
+                    live.observed.target_states.set_scheduled(target, pings, missed);
                 }
                 Record::Silence(name, silence) => {
                     if let Some((index, _)) =
@@ -292,6 +294,9 @@ impl SavedCounters {
         let mut is_complete = false;
         let mut convert = None;
         self.records().flatten().filter_map(move |mut record| {
+            if let Record::Silence(SCHEDULED_PINGS, counts) = record {
+                record = Record::Scheduled(counts as u32, (counts >> 32) as u32);
+            }
             match &mut record {
                 Record::Start { time, offset, is_complete: all, .. } => {
                     is_complete = *all;
@@ -309,10 +314,10 @@ impl SavedCounters {
                         *counts = TargetCounts::default();
                     }
                 }
-                Record::TargetRtt(..) | Record::Silence(SCHEDULED_PINGS, _) if !is_complete => {
+                Record::TargetRtt(..) | Record::Scheduled(..) if !is_complete => {
                     return None;
                 }
-                Record::TargetRtt(..) | Record::Silence(..) => {}
+                Record::TargetRtt(..) | Record::Scheduled(..) | Record::Silence(..) => {}
                 Record::Service(_, SavedSession { counts, at, memory, .. }) => {
                     if !is_complete {
                         *counts = ServiceCounts::default();

@@ -112,7 +112,6 @@ impl StateSaver {
             sleep(pause).await;
             let started = Instant::now();
             let fleet = live.fleet.load_full();
-            saved.take_if(|(_, added)| added.is_overdue());
             // After a kill, only target names and service sessions are restored, so only their changes are worth a save.
             let is_changed = saved.as_ref().is_none_or(|(old, _)| !Arc::ptr_eq(old, &fleet))
                 || !fleet.services.is_empty();

@@ -10,30 +10,28 @@ use heartprobe_storage::{
 };
 
 use super::{FILE, OpenIncidents};
-use crate::compat::MAX_AGE_OF_BASE;
 
 /// A newer version of [`FILE`], with the same [`IncidentOutline`].
 const NEWER: Supplement = Supplement { name: "open-newer", most_bytes: FILE.most_bytes };
 
-/// What decides about pages. Every change of it replaces the file, for releases that read no other.
+/// What decides about pages. Every change of it replaces the file, so that a damaged supplement
+/// costs only figures.
 #[derive(Debug, PartialEq, Eq)]
 pub struct IncidentOutline {
     revision: u64,
-    /// Whether figures keep changing. When they stop, no later write would renew the file.
-    is_changing: bool,
     /// The id, severity, wave and number of affected hosts of each incident.
     incidents: Vec<(String, Severity, u32, u32)>,
 }
 
 impl IncidentOutline {
     /// Returns that of a tracker with this revision and these open incidents.
-    pub fn of(revision: u64, is_changing: bool, open: &[Arc<Incident>]) -> Self {
+    pub fn of(revision: u64, open: &[Arc<Incident>]) -> Self {
         let incidents = open.iter().map(|incident| {
             let headline = &incident.headline;
             let id = headline.id.clone();
             (id, headline.severity, headline.wave, incident.affected)
         });
-        Self { revision, is_changing, incidents: incidents.collect() }
+        Self { revision, incidents: incidents.collect() }
     }
 }
 
@@ -59,7 +57,6 @@ impl OpenFile {
     ) -> io::Result<()> {
         if let Some((saved, writer)) = &mut self.0
             && outline.as_ref() == Some(saved)
-            && writer.age_of_base() < MAX_AGE_OF_BASE
             && folder.join(FILE.name).exists()
             && writer.write(&|file| write_json(file, open)).is_ok()
         {
@@ -90,7 +87,7 @@ fn file_is_replaced_only_for_a_new_outline_and_the_newest_version_is_read() {
     ] {
         let json = format!(r#"{{"format": 1, "open": [], "written": {time}}}"#);
         let open = OpenIncidents::parse(json.as_bytes()).unwrap();
-        let outline = revision.map(|revision| IncidentOutline::of(revision, true, &[]));
+        let outline = revision.map(|revision| IncidentOutline::of(revision, &[]));
         file.write(folder, &open, outline).unwrap();
         base = if is_replaced { time } else { base };
         let replaced = FILE.read(folder, |json| OpenIncidents::parse(&json));

@@ -23,7 +23,6 @@ use super::{
     FILE, Record, SavedCounters, SavedState,
     writer::{RecordWriter, service_records},
 };
-use crate::compat;
 
 pub(super) const FILES: Supplement = Supplement { name: "sessions", most_bytes: FILE.most_bytes };
 
@@ -34,8 +33,6 @@ pub struct SessionSaver(Option<Base>);
 /// The counters that are on disk.
 struct Base {
     fleet: Weak<Fleet>,
-    /// See [`compat::digest_of_sessions`].
-    digest: u64,
     writer: SupplementWriter,
 }
 
@@ -49,11 +46,8 @@ impl SessionSaver {
     ) -> io::Result<()> {
         let live = &exporter.live;
         let fleet = live.fleet.load_full();
-        let digest = compat::digest_of_sessions(live, &fleet);
         if let Some(base) = &mut self.0
             && base.fleet.as_ptr() == Arc::as_ptr(&fleet)
-            && base.digest == digest
-            && base.writer.age_of_base() < compat::MAX_AGE_OF_BASE
             && folder.join(FILE.name).exists()
             && base.writer.write(&|file| write(live, &fleet, file)).is_ok()
         {
@@ -62,11 +56,7 @@ impl SessionSaver {
         // If this fails, the earlier base is still on disk. If it saves a newer fleet, the next
         // call sees that fleet too, and saves the counters again.
         let time = SavedCounters::save(exporter, earlier, folder)?;
-        self.0 = Some(Base {
-            fleet: Arc::downgrade(&fleet),
-            digest,
-            writer: FILES.writer(folder, time),
-        });
+        self.0 = Some(Base { fleet: Arc::downgrade(&fleet), writer: FILES.writer(folder, time) });
         Ok(())
     }
 }
@@ -94,9 +84,19 @@ impl SavedCounters {
         let paths = FILES.paths(folder);
         let folder = folder.to_owned();
         let reading = Reading::start(paths.into(), move || FILES.read(&folder, time));
-        let sessions = reading.await.in_time().flatten();
+        let Some(sessions) = reading.await.in_time() else {
+            return self.without_silences().unwrap_or(self);
+        };
         let merged = sessions.and_then(|sessions| self.merge(&sessions));
         merged.unwrap_or(self)
+    }
+
+    /// These counters may be months old, and a heartbeat may have ended each of their silences.
+    fn without_silences(&self) -> Option<Self> {
+        let records = self.records().flatten();
+        let mut kept = records.filter(|record| !matches!(record, Record::Silence(..)));
+        let content = kept.try_fold(Vec::new(), |all, record| postcard::to_extend(&record, all));
+        content.ok().map(Self)
     }
 
     /// Returns `None` if the sessions do not fit these counters.

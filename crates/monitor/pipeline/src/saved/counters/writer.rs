@@ -18,7 +18,6 @@ use probe_common::index::TargetIndex;
 use serde::Serialize;
 
 use super::{Record, SavedState};
-use crate::compat::SCHEDULED_PINGS;
 
 /// Records are passed to the compressor in chunks of this many bytes.
 const CHUNK_SIZE: usize = 1 << 16;
@@ -94,10 +93,9 @@ pub(super) fn write(
         let states = &live.observed.target_states;
         let counts = if is_complete { states.counts(rows, index) } else { TargetCounts::default() };
         records.write(&Record::Target(class.group, &name, counts))?;
-        let scheduled =
-            u64::from(states.scheduled_missed(index)) << 32 | u64::from(states.scheduled(index));
+        let scheduled = states.scheduled(index);
         if is_complete && scheduled > 0 {
-            records.write(&Record::Silence(SCHEDULED_PINGS, scheduled))?;
+            records.write(&Record::Scheduled(scheduled, states.scheduled_missed(index)))?;
         }
         if is_complete && class.own_histogram {
             let rtt = live.observed.rtt_histograms.get(index);

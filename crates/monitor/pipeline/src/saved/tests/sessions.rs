@@ -37,7 +37,7 @@ async fn routine_beats_survive_a_kill_without_a_new_file_of_counters() {
     }
     assert_eq!(counters(folder), before);
 
-    // Another release saves the counters, and leaves the sessions as they are.
+    // New counters outdate the sessions.
     run.beat(0, 6, clock::monotonic());
     SavedCounters::save(&run.exporter, None, folder).unwrap();
     assert_eq!(restored(folder, &["a"]).await, [6]);
@@ -80,8 +80,8 @@ async fn sessions_of_an_unread_list_are_carried_over() {
     }
 }
 
-#[test]
-fn counters_get_all_that_release_0_9_0_needs_to_judge_a_service() {
+#[tokio::test]
+async fn daily_beats_silences_and_restarts_survive_a_kill_without_a_new_file_of_counters() {
     let storage = tempfile::tempdir().unwrap();
     let folder = storage.path();
     let mut fleet = fleet(&["often", "daily"]);
@@ -98,26 +98,54 @@ fn counters_get_all_that_release_0_9_0_needs_to_judge_a_service() {
     let run = Run::new(&fleet);
     let mut saver = SessionSaver::default();
     saver.save(&run.exporter, None, folder).unwrap();
-    let mut is_rewritten = || {
-        let before = counters(folder);
+    let before = counters(folder);
+    let mut save_and_kill = async || {
+        SavedVerdicts::save(&run.exporter, None, folder).unwrap();
         saver.save(&run.exporter, None, folder).unwrap();
-        counters(folder) != before
+        assert_eq!(counters(folder), before);
+        Run::after(folder, &fleet).await
     };
     let sessions = &run.live().observed.sessions;
     let often = ServiceIndex(0);
-    run.beat(0, 1, Moment(SECOND));
-    assert!(!is_rewritten());
-    run.beat(1, 1, Moment(SECOND));
-    assert!(is_rewritten(), "a daily beat");
+    let is_silent = |run: &Run| {
+        let observed = &run.live().observed;
+        observed.sessions.silence(observed.table.rows(), often, clock::monotonic()).is_some()
+    };
+
+    run.beat(0, 1, clock::monotonic());
+    run.beat(1, 7, clock::monotonic());
+    let next = save_and_kill().await;
+    let observed = &next.live().observed;
+    assert_eq!(observed.sessions.row(observed.table.rows(), ServiceIndex(1)).newest_beat().seq, 7);
+
     sessions.set_state(often, State::Critical);
-    assert!(is_rewritten(), "a verdict");
-    sessions.set_silence(often, Some(CarriedSilence(SECOND)), Moment(2 * SECOND));
-    assert!(is_rewritten(), "a silence");
-    assert!(!is_rewritten());
-    run.beat(0, 2, Moment(3 * SECOND));
-    assert!(is_rewritten(), "its end");
+    sessions.set_silence(often, Some(CarriedSilence(SECOND)), clock::monotonic());
+    assert!(is_silent(&save_and_kill().await));
+    run.beat(0, 2, clock::monotonic());
+    assert!(!is_silent(&save_and_kill().await));
+
     let mut details = sessions.details(often);
-    details.edit().restart.announce_for_other(600_000, Moment(3 * SECOND));
+    details.edit().restart.announce_for_other(600_000, clock::monotonic());
     sessions.remember(often, sessions.epoch(often), &details);
-    assert!(is_rewritten(), "a restart that another process announces");
+    let next = save_and_kill().await;
+    assert!(next.live().observed.sessions.details(often).restart.until(2) > clock::monotonic());
+}
+
+#[tokio::test]
+async fn silence_that_may_have_ended_does_not_count_while_the_sessions_are_unread() {
+    let storage = tempfile::tempdir().unwrap();
+    let folder = storage.path();
+    let fleet = fleet(&["a"]);
+    let run = Run::new(&fleet);
+    let service = ServiceIndex(0);
+    let silence = Some(CarriedSilence(SECOND));
+    run.live().observed.sessions.set_silence(service, silence, clock::monotonic());
+    SavedCounters::save(&run.exporter, None, folder).unwrap();
+    // Reading a pipe blocks until it has had a writer.
+    let pipe = folder.join("sessions.0");
+    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    let next = Run::after(folder, &fleet).await;
+    fs::write(pipe, "").unwrap();
+    let observed = &next.live().observed;
+    assert_eq!(observed.sessions.silence(observed.table.rows(), service, clock::monotonic()), None);
 }
