@@ -190,7 +190,7 @@ fn fail_with_output<'net>(net: &'net Net, files: &Path) -> (Daemon<'net>, Proces
         "groups: [{{name: db, pings: off, services: [disk], targets: [db-1]}}]
 actions:
   - {{name: restart, at_most: 100%, services: [disk], states: [dead],
-      command: {{start: [sh, -c, 'echo \"$HEARTPROBE_CAUSE\" >>{at}/cause']}}}}
+      command: {{start: [sh, -c, 'echo \"$HEARTPROBE_EXPLANATION\" >>{at}/cause']}}}}
   - {{name: pager, trigger: incidents,
       command: {{start: [sh, -c, 'echo \"$HEARTPROBE_SUMMARY\" >>{at}/page']}}}}
 "

@@ -41,7 +41,7 @@ fn kill(net: &Net, address: &str) {
 }
 
 #[test]
-fn script_gets_both_wordings_and_the_kind() {
+fn script_gets_the_words_of_the_history_and_the_kind() {
     require_root!();
     let net = Net::new();
     let files = folder();
@@ -49,9 +49,7 @@ fn script_gets_both_wordings_and_the_kind() {
     let [script, told, input] = ["script", "told", "input"].map(|name| files.path().join(name));
     let text = format!(
         "cat >{}\n\
-         case $HEARTPROBE_CAUSE in '3 missed in a row'*) old=yes ;; esac\n\
-         case $HEARTPROBE_CAUSE in *'no reply to 3 probes'*) new=yes ;; esac\n\
-         echo \"$old $new $HEARTPROBE_CAUSE_KIND: $HEARTPROBE_EXPLANATION\" >>{}\n",
+         echo \"$HEARTPROBE_CAUSE; $HEARTPROBE_CAUSE_KIND: $HEARTPROBE_EXPLANATION\" >>{}\n",
         input.display(),
         told.display()
     );
@@ -62,7 +60,7 @@ fn script_gets_both_wordings_and_the_kind() {
     );
     let _daemon = start(&net, &rule);
     kill(&net, "198.19.1.2");
-    until_recorded(&told, &["yes yes missed: no reply to 3 probes in a row"]);
+    until_recorded(&told, &["3 missed in a row; missed: no reply to 3 probes in a row"]);
     let event: Value = serde_json::from_slice(&fs::read(input).unwrap()).unwrap();
     assert_eq!(event["facts"], json!({"kind": "missed", "number": 3}));
     assert_eq!(event["explanation"], "no reply to 3 probes in a row");

@@ -183,7 +183,7 @@ impl ActionEvent {
 
     /// Sets the cause of an order about a target or service, in all its forms.
     pub fn set_cause(&mut self, facts: CauseFacts) {
-        self.cause = compat::both_wordings(&facts);
+        self.cause = facts.words();
         self.explanation = Some(facts.to_string());
         self.facts = Some(Box::new(facts));
     }
