@@ -22,7 +22,7 @@ pub struct ClusterArgs {
 
 #[derive(Debug, Subcommand)]
 enum ClusterQuestion {
-    /// Show the monitors of the cluster, and which one leads
+    /// Show the monitors of the cluster, their versions, and which one leads
     ///
     /// Exits with 0 if all monitors are connected and fit, with 1 if not, with 2 if there is no answer.
     Status(ApiArgs),
@@ -59,7 +59,8 @@ impl ClusterArgs {
 /// Shows a cluster. Returns whether all is well.
 fn status(report: &ClusterReport) -> (String, bool) {
     let yes_or_no = |is_so| if is_so { "yes" } else { "no" }.to_owned();
-    let mut rows = vec![["monitor", "address", "connected", "fit", "clock"].map(str::to_owned)];
+    let titles = ["monitor", "address", "connected", "fit", "clock", "version"];
+    let mut rows = vec![titles.map(str::to_owned)];
     for member in &report.members {
         let fit = match member {
             MemberReport { live: false, .. } => "unknown".to_owned(),
@@ -77,6 +78,7 @@ fn status(report: &ClusterReport) -> (String, bool) {
             connected,
             fit,
             clock(member.clock_offset_seconds),
+            member.version.as_deref().unwrap_or("unknown").to_owned(),
         ]);
     }
     let table = fmt::from_fn(|f| write_table(f, &rows, Alignment::Left));

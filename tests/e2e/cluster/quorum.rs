@@ -200,6 +200,9 @@ fn monitors_that_only_udp_reaches_are_named() {
     assert_eq!(status(0).0, Some(0), "{}", status(0).1);
     let in_sync = || (status(0).1.matches("in sync").count() == 3).then_some(());
     assert!(poll(3 * SILENCE, in_sync).is_some(), "{}", status(0).1);
+    let version = concat!(" ", env!("CARGO_PKG_VERSION"), "\n");
+    let has_versions = || (status(0).1.matches(version).count() == 3).then_some(());
+    assert!(poll(3 * SILENCE, has_versions).is_some(), "{}", status(0).1);
 
     filter("add");
     for (number, monitor) in monitors.iter().enumerate() {

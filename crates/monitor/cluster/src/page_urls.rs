@@ -1,4 +1,5 @@
-//! Tells the other monitors where this monitor's web page is, so that their pages can link to it.
+//! Tells the other monitors where this monitor's web page is, so that their pages can link to it,
+//! and which version it runs.
 
 use std::{
     collections::HashMap,
@@ -13,17 +14,22 @@ use crate::{
     topic::{Announcer, Topic, TopicMessage, carry},
 };
 
-/// The URL of each monitor's web page. It is a board of the live state.
+/// The version of this program.
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// The URL of each monitor's web page, and its version. It is a board of the live state.
 #[derive(Debug, Default)]
 pub struct PageUrls {
     own: OnceLock<String>,
     names: OnceLock<Vec<Arc<str>>>,
-    peers: Mutex<HashMap<Arc<str>, String>>,
+    peers: Mutex<HashMap<Arc<str>, Carried>>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 struct Carried {
     page_url: String,
+    /// Release 0.10.0 sends none.
+    version: Option<String>,
 }
 
 /// Returns whether a URL can lead from a browser to another machine's page.
@@ -40,12 +46,18 @@ impl PageUrls {
         self.own.get_or_init(|| url.to_owned());
     }
 
-    /// Returns the URL of another monitor; `None` if it has an older version, or serves its page only on loopback.
+    /// Returns the URL of another monitor; `None` if it is unknown, or the monitor serves its page only on loopback.
     pub fn of(&self, monitor: &str) -> Option<String> {
-        self.peers().get(monitor).filter(|url| is_linkable(url)).cloned()
+        let url = self.peers().get(monitor)?.page_url.clone();
+        is_linkable(&url).then_some(url)
     }
 
-    fn peers(&self) -> MutexGuard<'_, HashMap<Arc<str>, String>> {
+    /// Returns the version that another monitor has told last.
+    pub fn version_of(&self, monitor: &str) -> Option<String> {
+        self.peers().get(monitor)?.version.clone()
+    }
+
+    fn peers(&self) -> MutexGuard<'_, HashMap<Arc<str>, Carried>> {
         self.peers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -59,7 +71,7 @@ impl Announcer for UrlAnnouncer<'_> {
             return Vec::new();
         };
         self.0 = None;
-        vec![carry(maintenance, &Carried { page_url })]
+        vec![carry(maintenance, &Carried { page_url, version: Some(VERSION.to_owned()) })]
     }
 }
 
@@ -74,8 +86,10 @@ impl Topic for PageUrls {
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
-        if let (Some(names), Some(Carried { page_url })) = (self.names.get(), message.carried()) {
-            self.peers().insert(names[message.from].clone(), page_url);
+        if let Some(names) = self.names.get()
+            && let Some(carried) = message.carried()
+        {
+            self.peers().insert(names[message.from].clone(), carried);
         }
         Ok(false)
     }
@@ -85,4 +99,20 @@ impl Topic for PageUrls {
 fn only_web_addresses_of_other_machines_are_linked() {
     let urls = ["https://mon-1/heartprobe", "http://127.0.0.1:9862", "mon-1:9862"];
     assert_eq!(urls.map(is_linkable), [true, false, false]);
+}
+
+#[test]
+fn version_is_that_of_the_last_message() {
+    let maintenance = Maintenance::default();
+    let sender = PageUrls::default();
+    sender.set_own("http://mon-1");
+    let receiver = PageUrls::default();
+    receiver.names.set(vec!["mon-1".into()]).unwrap();
+    let current = sender.announcer(1).news(&maintenance).remove(0);
+    let of_0_10_0 = carry(&maintenance, &serde_json::json!({"page_url": "http://mon-1"}));
+    for (message, version) in [(current, Some(VERSION)), (of_0_10_0, None)] {
+        receiver.hear(&TopicMessage::parse(0, &message).unwrap()).unwrap();
+        assert_eq!(receiver.version_of("mon-1").as_deref(), version);
+        assert_eq!(receiver.of("mon-1").unwrap(), "http://mon-1");
+    }
 }

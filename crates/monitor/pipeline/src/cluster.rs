@@ -6,7 +6,12 @@ use std::{
 };
 
 use heartprobe_cluster::{
-    Membership, faults::FaultSubject, leader::Candidacy, list_differences, members::Members,
+    Membership,
+    faults::FaultSubject,
+    leader::Candidacy,
+    list_differences,
+    members::Members,
+    page_urls::{PageUrls, VERSION},
 };
 use heartprobe_fleet::TargetId;
 use heartprobe_incidents::Role;
@@ -106,8 +111,16 @@ impl ClusterReader for ClusterView {
         let leadership = self.leadership.borrow().clone();
         let term = leadership.term(clock::boot_time());
         let Membership { members: configured, own, rules, .. } = &self.membership;
-        let reports = configured.iter().zip(&*members);
-        let reports = reports.map(|(configured, member)| MemberReport {
+        let peers = self.live.extensions.board::<PageUrls>();
+        let reports = configured.iter().zip(&*members).enumerate();
+        let reports = reports.map(|(number, (configured, member))| MemberReport {
+            version: if number == *own {
+                Some(VERSION.to_owned())
+            } else if member.is_heard() {
+                peers.version_of(&configured.name)
+            } else {
+                None
+            },
             name: configured.name.to_string(),
             address: format!("{}:{}", configured.host, configured.port),
             live: member.is_live,

@@ -63,12 +63,14 @@ pub struct MemberReport {
     /// Whether it is live only because other monitors reach it: neither TCP nor UDP arrives here.
     #[serde(default)]
     pub indirect: bool,
-    /// By how much its clock is ahead, or behind if negative; 0 below two seconds. `null` if it is not heard, or has an older version.
+    /// By how much its clock is ahead, or behind if negative; 0 below two seconds. `null` if it is not heard.
     pub clock_offset_seconds: Option<i64>,
     /// Whether it can judge its targets.
     pub fit: bool,
     /// Why it cannot, in the words of `heartprobe_monitor_unfit`.
     pub unfit_reasons: Vec<String>,
+    /// Its version; `null` if it is not heard, or does not say.
+    pub version: Option<String>,
 }
 
 /// The verdict of a cluster on a target.
