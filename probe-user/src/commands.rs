@@ -7,7 +7,6 @@ mod beat_urls;
 mod check_config;
 mod check_kernel;
 mod cluster;
-mod compat;
 mod demo;
 mod events;
 mod extract;

@@ -1,7 +1,6 @@
 //! What users of earlier releases rely on.
 
 mod compatibility;
-mod old_monitor;
 mod rolling_upgrade;
 mod storage_0_10_0;
 mod storage_0_2_0;

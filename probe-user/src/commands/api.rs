@@ -24,8 +24,6 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 use tokio_rustls::rustls::{self, CertificateError};
 
-use super::compat::TooOld;
-
 /// The monitor that is asked if nobody names another.
 pub const DEFAULT_URL: &str = "http://127.0.0.1:9862";
 
@@ -34,6 +32,8 @@ const MAX_ANSWER: usize = 1 << 22;
 
 /// How long the monitor may take.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Formats the body of an answer as text, and returns whether all is well.
 type ShowAnswer<'a> = dyn Fn(&[u8]) -> anyhow::Result<(String, bool)> + 'a;
@@ -184,12 +184,12 @@ impl ApiClient {
             gzipped.take(MAX_ANSWER as u64).read_to_end(&mut plain)?;
             *answer.body_mut() = plain.into();
         }
-        self.check(&answer)?;
+        self.check(&answer).await?;
         Ok(answer)
     }
 
     /// Fails with what the monitor says, if it refuses.
-    fn check(&self, answer: &Response<Bytes>) -> anyhow::Result<()> {
+    async fn check(&self, answer: &Response<Bytes>) -> anyhow::Result<()> {
         let url = &self.url;
         let status = answer.status();
         if !matches!(status, StatusCode::OK | StatusCode::NOT_MODIFIED) {
@@ -205,12 +205,29 @@ impl ApiClient {
                     "is it a monitor?"
                 }
             });
-            if let Some(too_old) = TooOld::recognise(url, status, detail) {
-                return Err(too_old.into());
+            // A monitor of another version may lack the path or a parameter.
+            if problem["detail"].is_string()
+                && matches!(status, StatusCode::BAD_REQUEST | StatusCode::NOT_FOUND)
+                && let Some(version) = self.monitor_version().await
+                && version != VERSION
+            {
+                anyhow::bail!(
+                    "{url} answered {status}: {detail}; the monitor has version {version} and \
+                     this command has {VERSION}, so use the same version for both"
+                );
             }
             anyhow::bail!("{url} answered {status}: {detail}");
         }
         Ok(())
+    }
+
+    /// Returns the version in the monitor's description of its API.
+    async fn monitor_version(&self) -> Option<String> {
+        let request = Request::get(format!("{}/api/v1/openapi.json", self.url));
+        let answer = self.http.send(request.body(Bytes::new()).ok()?, MAX_ANSWER);
+        let answer = timeout(ANSWER_TIMEOUT, answer).await.ok()?.ok()?;
+        let description: serde_json::Value = serde_json::from_slice(answer.body()).ok()?;
+        description["info"]["version"].as_str().map(str::to_owned)
     }
 
     /// Prints an answer in CSV as it arrives. The inner error is the monitor's.
@@ -224,7 +241,8 @@ impl ApiClient {
         };
         let (status, headers) = answer.head();
         if status != StatusCode::OK {
-            return Ok(self.check(&timeout(ANSWER_TIMEOUT, answer.read(MAX_ANSWER)).await??));
+            let refusal = timeout(ANSWER_TIMEOUT, answer.read(MAX_ANSWER)).await??;
+            return Ok(self.check(&refusal).await);
         }
         if let Some(missing) = headers.get(csv::MISSING) {
             tracing::warn!("{}", String::from_utf8_lossy(missing.as_bytes()));
@@ -353,19 +371,10 @@ impl ApiArgs {
         Ok(answer.map_err(|error| refuse(&error)))
     }
 
-    /// Asks the monitor for CSV by a path with a query, and prints that. If the monitor has only JSON, `convert` prints the rows.
-    /// The exit code is 2 if the answer is incomplete, or `convert` returns an inner error. Fails if the answer cannot be printed.
-    pub fn print_csv(
-        &self,
-        path: &str,
-        convert: impl AsyncFnOnce(&ApiClient) -> anyhow::Result<anyhow::Result<()>>,
-    ) -> anyhow::Result<ExitCode> {
-        let client = self.client()?;
-        let runtime = runtime()?;
-        let printed = match runtime.block_on(client.print_csv(path))? {
-            Err(error) if TooOld::lacks(&error, "format") => runtime.block_on(convert(&client))?,
-            printed => printed,
-        };
+    /// Asks the monitor for CSV by a path with a query, and prints that. The exit code is 2 if the
+    /// answer is incomplete. Fails if the answer cannot be printed.
+    pub fn print_csv(&self, path: &str) -> anyhow::Result<ExitCode> {
+        let printed = runtime()?.block_on(self.client()?.print_csv(path))?;
         Ok(printed.map_or_else(|error| refuse(&error), |()| ExitCode::SUCCESS))
     }
 

@@ -8,15 +8,12 @@ use heartprobe_os::{
 };
 use heartprobe_values::table::{Alignment, write_table};
 use heartprobe_verdicts::verdict::State;
-use heartprobe_web::api::{
-    csv::csv,
-    events::{CSV_HEAD, EventPage, ListedEvent, csv_row},
-};
+use heartprobe_web::api::events::{EventPage, ListedEvent};
 use hyper::{Method, body::Bytes};
 use tokio::time::sleep;
 
 use super::{
-    api::{ApiArgs, ApiClient, query, read},
+    api::{ApiArgs, query, read},
     period,
 };
 
@@ -103,40 +100,7 @@ impl EventsArgs {
             let next = path(Some(1_000), Some("1h"));
             return runtime()?.block_on(follow(&self.api, &first, &next));
         }
-        if self.csv {
-            let pages = path(self.limit.or(Some(1_000)), since.as_deref());
-            let convert =
-                async |api: &ApiClient| print_pages(api, &pages, self.limit.is_none()).await;
-            self.api.print_csv(&first, convert)
-        } else {
-            self.api.get(&first, list)
-        }
-    }
-}
-
-/// Prints the first page, or all pages, as CSV. The inner error is the monitor's.
-async fn print_pages(
-    api: &ApiClient,
-    first: &str,
-    all: bool,
-) -> anyhow::Result<anyhow::Result<()>> {
-    let mut path = first.to_owned();
-    loop {
-        let page: EventPage = match api.get(&path).await {
-            Ok(page) => page,
-            Err(error) => return Ok(Err(error)),
-        };
-        if path == first {
-            if let Some(missing) = &page.missing {
-                tracing::warn!("{missing}");
-            }
-            stdout::print(csv(&[CSV_HEAD.map(str::to_owned)]))?;
-        }
-        stdout::print(csv(&page.events.iter().map(csv_row).collect::<Vec<_>>()))?;
-        if !all || page.next.is_none() {
-            return Ok(Ok(()));
-        }
-        path = format!("{first}&{}", query([("after", page.next)]));
+        if self.csv { self.api.print_csv(&first) } else { self.api.get(&first, list) }
     }
 }
 

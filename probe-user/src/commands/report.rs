@@ -3,17 +3,16 @@
 use std::{fmt, process::ExitCode, time::Duration};
 
 use heartprobe_live::incidents::report::IncidentReport;
-use heartprobe_os::{program::refuse, stdout};
+use heartprobe_os::program::refuse;
 use heartprobe_reports::{AvailabilityReport, FleetReport, NetworkReport};
 use heartprobe_time::{calendar, calendar::TimeZone};
 use heartprobe_values::{
     duration::rounded,
     table::{Alignment, write_table},
 };
-use heartprobe_web::api::csv::csv;
 
 use super::{
-    api::{ApiArgs, ApiClient, query},
+    api::{ApiArgs, query},
     incidents::summary,
     period,
 };
@@ -114,43 +113,11 @@ impl ReportArgs {
         ];
         let path = format!("{path}?{}", query(filters));
         if self.csv {
-            let convert =
-                async |api: &ApiClient| print_as_csv(api, &path, self.limit.is_none()).await;
-            self.api.print_csv(&path, convert)
+            self.api.print_csv(&path)
         } else {
             self.api.get(&path, |report| (fmt::from_fn(|f| write(f, report)).to_string(), true))
         }
     }
-}
-
-/// Prints the report of a monitor that has only JSON. The inner error is the monitor's.
-async fn print_as_csv(
-    api: &ApiClient,
-    path: &str,
-    all: bool,
-) -> anyhow::Result<anyhow::Result<()>> {
-    /// Such a monitor has no figures for the other columns.
-    const COLUMNS: usize = 9;
-    let limit = if all { "&limit=1000" } else { "" };
-    let report: FleetReport = match api.get(&format!("{path}{limit}")).await {
-        Ok(report) => report,
-        Err(error) => return Ok(Err(error)),
-    };
-    if let Some(missing) = &report.missing {
-        tracing::warn!("{missing}");
-    }
-    let count: usize = report.groups.iter().map(|group| group.targets).sum();
-    if all && report.targets.len() < count {
-        tracing::warn!(
-            "these are the {} of {count} targets that were down for longest: the monitor at {} is too old to list all",
-            report.targets.len(),
-            api.url
-        );
-    }
-    let known = |row: [String; 23]| std::array::from_fn(|column| row[column].clone());
-    let rows: Vec<[String; COLUMNS]> = report.csv_rows().map(known).collect();
-    stdout::print(csv(&rows))?;
-    Ok(Ok(()))
 }
 
 fn parse_objective(text: &str) -> Result<String, String> {
@@ -220,7 +187,7 @@ fn row(name: &str, target: Option<&str>, of: &AvailabilityReport) -> [String; 12
         total(of.maintenance_seconds),
         percent(of.observed),
         budget.unwrap_or_default(),
-        target.and_then(|_| heartprobe_reports::compat::explanation(of)).unwrap_or_default(),
+        target.and(of.explanation.clone()).unwrap_or_default(),
     ]
 }
 
@@ -271,9 +238,9 @@ fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
         writeln!(f)?;
     }
     let mut rows = vec![head("group", !report.targets.is_empty())];
-    // Older monitors send no total.
-    let has_total = report.groups.len() > 1 && report.target_count > 0;
-    rows.extend(has_total.then(|| row("all", None, &report.total)));
+    if report.groups.len() > 1 {
+        rows.push(row("all", None, &report.total));
+    }
     rows.extend(report.groups.iter().map(|one| row(&one.group, None, &one.availability)));
     // The archive has no rows for targets.
     let is_partial = (1..report.target_count).contains(&report.targets.len());
@@ -305,7 +272,7 @@ fn write_network(
     zone: &TimeZone,
 ) -> fmt::Result {
     let count = |count: Option<u64>| count.map(|count| count.to_string()).unwrap_or_default();
-    // Older monitors, and the history that they recorded, have no counts.
+    // Single hosts have no counts, and old parts of the history may lack them.
     let has_counts = network.scopes.iter().any(|scope| scope.pings_sent.is_some());
     let [sent, lost] = if has_counts { ["pings sent", "lost"] } else { [""; 2] };
     let scopes = network.scopes.iter().map(|one| {

@@ -16,7 +16,6 @@ use hyper::{Method, body::Bytes};
 
 use super::{
     api::{ApiArgs, ApiClient, query, read},
-    compat::TooOld,
     words,
 };
 
@@ -88,11 +87,8 @@ impl TargetsArgs {
         if self.csv {
             return runtime.block_on(print_all(&api, |after| path(None, after)));
         }
-        let get = |order| runtime.block_on(api.ask(Method::GET, &path(order, None), Bytes::new()));
-        let body = match get(self.sort.as_deref()) {
-            Err(error) if TooOld::lacks(&error, "rtt") => get(Some("slowest")),
-            body => body,
-        };
+        let path = path(self.sort.as_deref(), None);
+        let body = runtime.block_on(api.ask(Method::GET, &path, Bytes::new()));
         match body.and_then(|body| Ok((read::<TargetPage>(&body)?, body))) {
             Ok((_, body)) if self.api.is_json() => stdout::print(String::from_utf8_lossy(&body))?,
             Ok((page, _)) => stdout::print(list(&page))?,

@@ -110,8 +110,7 @@ fn with_offset(
         return Ok(text.to_owned());
     };
     if date.offset().is_some() {
-        // Older monitors know only this form.
-        return Ok(join_offset(text));
+        return Ok(text.to_owned());
     }
     let time = wall_time(&date);
     let at = |offset: Offset| {
@@ -247,7 +246,7 @@ mod tests {
             ("2026-12-25 22:00:00", "2026-12-25T22:00:00+01:00"),
             ("2026-07-01", "2026-07-01T00:00:00+02:00"),
             ("2026-12-25T22:00:00Z", "2026-12-25T22:00:00Z"),
-            ("2026-12-25 22:00 UTC", "2026-12-25 22:00Z"),
+            ("2026-12-25 22:00 UTC", "2026-12-25 22:00 UTC"),
             ("22:00 +0100", "22:00 +0100"),
             ("2h", "2h"),
         ] {

@@ -2,7 +2,6 @@
 
 #![forbid(unsafe_code)]
 
-pub mod compat;
 mod costs;
 mod network;
 mod query;

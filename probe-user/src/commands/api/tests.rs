@@ -76,3 +76,26 @@ async fn wrong_scheme_is_named() {
         assert!(!error.contains("running"), "{error}");
     }
 }
+
+#[tokio::test]
+async fn refusal_names_the_versions_if_they_differ() {
+    for version in ["0.0.1", VERSION] {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let server = thread::spawn(move || {
+            let refusal = serde_json::json!({"detail": "there is no such path"});
+            let description = serde_json::json!({"info": {"version": version}});
+            for (status, body) in [("404 Not Found", refusal), ("200 OK", description)] {
+                let (mut stream, _) = listener.accept().unwrap();
+                let _ = stream.read(&mut [0; 4000]).unwrap();
+                write!(stream, "HTTP/1.1 {status}\r\nConnection: close\r\n\r\n{body}").unwrap();
+            }
+        });
+        let api = ApiClient::new(HttpClient::default(), &url);
+        let error = api.get::<u32>("jobs").await.unwrap_err().to_string();
+        server.join().unwrap();
+        assert!(error.contains("404 Not Found: there is no such path"), "{error}");
+        let names_version = error.contains(&format!("the monitor has version {version}"));
+        assert_eq!(names_version, version != VERSION, "{error}");
+    }
+}

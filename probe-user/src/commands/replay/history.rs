@@ -7,10 +7,7 @@ use heartprobe_web::api::{events::EventPage, incidents::IncidentDetail};
 use jiff::Timestamp;
 
 use super::{Outages, events, maintenance};
-use crate::commands::{
-    api::{ApiClient, query},
-    compat::TooOld,
-};
+use crate::commands::api::{ApiClient, query};
 
 pub(super) async fn read(
     client: &ApiClient,
@@ -19,24 +16,10 @@ pub(super) async fn read(
 ) -> anyhow::Result<Outages> {
     let mut outages = Outages::default();
     let [recent, earlier] = ["since", "until"].map(|name| query([(name, Some(since.to_owned()))]));
-    let page = match all_events(client, &format!("{recent}&maintenance=true&additions=true")).await
-    {
-        Ok(mut page) => {
-            // Windows that began earlier may still hold. Only their events have no group.
-            let windows = all_events(client, &format!("{earlier}&maintenance=true&group=")).await?;
-            page.events.splice(..0, windows.events);
-            page
-        }
-        Err(error) if error.is::<TooOld>() => {
-            let warning = "the monitor is too old to tell which hosts were new, so they count as ordinary outages";
-            outages.warnings.push(warning.to_owned());
-            match all_events(client, &format!("{recent}&maintenance=true")).await {
-                Err(error) if error.is::<TooOld>() => all_events(client, &recent).await?,
-                page => page?,
-            }
-        }
-        Err(error) => return Err(error),
-    };
+    let mut page = all_events(client, &format!("{recent}&maintenance=true&additions=true")).await?;
+    // Windows that began earlier may still hold. Only their events have no group.
+    let windows = all_events(client, &format!("{earlier}&maintenance=true&group=")).await?;
+    page.events.splice(..0, windows.events);
     outages.warnings.extend(page.missing);
     let begins = page.begins.and_then(|time| time.parse::<Timestamp>().ok());
     let begins = begins.map(|time| time.as_millisecond() as u64);

@@ -47,7 +47,6 @@ pub(super) fn text(fleet: &FleetSummary, monitor: &str) -> String {
     };
     let (new, older) = lasting.split_at(fleet.new_incidents.min(lasting.len()));
     let mut text = lines(new, NEW, monitor);
-    // An older monitor calls no incident new.
     if !new.is_empty() && !older.is_empty() {
         text.push("open for more than an hour:".to_owned());
     }

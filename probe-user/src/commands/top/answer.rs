@@ -1,7 +1,5 @@
 //! What the view asks the monitor, once a second.
 
-mod compat;
-
 use std::{
     collections::HashSet,
     time::{Duration, Instant, SystemTime},
@@ -10,7 +8,7 @@ use std::{
 use heartprobe_fleet::TargetId;
 use heartprobe_web::api::{
     delays::DelayReport,
-    events::ListedEvent,
+    events::{EventPage, ListedEvent},
     states::FleetStates,
     summary::FleetSummary,
     target::TargetDetail,
@@ -107,7 +105,7 @@ pub struct TopAnswer {
     pub targets: TargetPage,
     /// Whether these are the lossiest and slowest targets, because none is in trouble.
     pub lists_outliers: bool,
-    /// The groups' round-trip times and loss; `None` from an older monitor.
+    /// The groups' round-trip times and loss; `None` if the monitor gave none in time.
     pub delays: Option<DelayReport>,
     /// The last events and steps of actions, newest first.
     pub events: Vec<ListedEvent>,
@@ -166,7 +164,7 @@ async fn ask(
     let at = SystemTime::now();
     let opened = wanted.opened.as_ref();
     let filters = event_filters(wanted);
-    // An older monitor lacks this path. Any other fault also fails the other requests.
+    // This pass over all targets may fail on a busy monitor, which must not hide the verdicts.
     let delays = async { Ok(api.get::<DelayReport>("delays").await.ok()) };
     let opened = async {
         let Some(id) = opened else { return Ok(None) };
@@ -175,10 +173,11 @@ async fn ask(
         let target = api.get(&format!("targets/{group}/{target}")).await;
         target.map(Some)
     };
+    let list = targets(wanted);
     let (summary, states, mut targets, mut delays, opened, events) = tokio::try_join!(
         api.get_again("summary", &mut last.summary),
         api.get_again("states?behind=true&paging=true", &mut last.states),
-        compat::list(api, wanted),
+        api.get::<TargetPage>(&list),
         delays,
         opened,
         last.events.read(api, filters)
@@ -218,7 +217,7 @@ fn take_outliers(delays: &mut DelayReport) -> Vec<TargetSummary> {
 }
 
 /// Returns where the list of targets is.
-fn targets(wanted: &TopQuery, trouble: &str, pings: Option<usize>) -> String {
+fn targets(wanted: &TopQuery) -> String {
     let text = Some(&wanted.text).filter(|text| !text.is_empty());
     let order = match wanted.order {
         TopOrder::Worst => Some("worst"),
@@ -233,9 +232,9 @@ fn targets(wanted: &TopQuery, trouble: &str, pings: Option<usize>) -> String {
         ("limit", Some(LISTED.to_string())),
         ("group", wanted.group.clone()),
         ("text", text.cloned()),
-        ("state", wanted.is_for_trouble().then(|| trouble.to_owned())),
+        ("state", wanted.is_for_trouble().then(|| TROUBLE.to_owned())),
         ("order", order.map(str::to_owned)),
-        ("sparkline", pings.map(|count| count.to_string())),
+        ("sparkline", Some(PINGS.to_string())),
     ]);
     format!("targets?{filters}")
 }
@@ -261,7 +260,8 @@ impl LastEvents {
             ("limit", Some(LISTED.to_string())),
             ("since", since.map(|age| format!("{}s", age.as_secs()))),
         ]);
-        let page = compat::events(api, &format!("{limits}&{}", self.filters)).await?;
+        let path = format!("events?actions=true&{limits}&{}", self.filters);
+        let page: EventPage<ListedEvent> = api.get(&path).await?;
         self.add(page.events);
         self.asked = Some(begin);
         Ok(self.events.clone())

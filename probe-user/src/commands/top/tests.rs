@@ -11,7 +11,7 @@ use ratatui::{
 use serde_json::{Value, json};
 
 use super::{
-    answer::{TopAnswer, TopOrder, TopQuery},
+    answer::{TopAnswer, TopQuery},
     screen,
     view::{TopMode, TopView},
 };
@@ -377,16 +377,6 @@ fn times_displace_no_count_of_a_group() {
     let seen = screen(&view, 80, 24, NOW);
     let row = seen.lines().find(|line| line.starts_with("\" web ")).unwrap();
     assert_eq!(row.matches("123456").count(), 7, "{seen}");
-}
-
-#[test]
-fn older_monitor_is_not_asked_for_new_orders() {
-    for (mut view, expected) in
-        [(view(&[]), TopOrder::Worst), (timed_view(TopMode::Fleet), TopOrder::Rtt)]
-    {
-        press(&mut view, &[KeyCode::Char('s'); 3]);
-        assert_eq!(view.query.order, expected);
-    }
 }
 
 #[test]

@@ -242,12 +242,10 @@ impl TopView {
 
     fn next_order(&self) -> TopOrder {
         use TopOrder::{Answered, Configured, Jitter, Loss, Newest, Rtt, Worst};
-        let has_delays = self.answer.as_ref().is_some_and(|answer| answer.delays.is_some());
         match self.query.order {
             Worst if self.mode != TopMode::Fleet => Answered,
             Worst => Newest,
             Newest => Configured,
-            Configured if !has_delays => Worst,
             Configured | Answered => Rtt,
             Rtt => Jitter,
             Jitter => Loss,

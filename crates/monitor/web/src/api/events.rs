@@ -35,7 +35,7 @@ const CSV_PART: usize = 50_000;
 const INVALID_CURSOR: &str = "expected next of the answer before";
 
 /// The names of the columns of [`csv_row`].
-pub const CSV_HEAD: [&str; 8] =
+const CSV_HEAD: [&str; 8] =
     ["time", "group", "target", "service", "from", "to", "cause", "failed_checks"];
 
 /// Some of the events, newest first.
@@ -233,7 +233,7 @@ async fn list_events(
 }
 
 /// Returns the cells of an event.
-pub fn csv_row(event: &PastEvent) -> [String; 8] {
+fn csv_row(event: &PastEvent) -> [String; 8] {
     let name = |state: Option<State>| state.map_or("", State::name).to_owned();
     [
         humantime::format_rfc3339_millis(event.happened()).to_string(),
