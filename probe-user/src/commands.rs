@@ -28,6 +28,8 @@ mod replay;
 mod report;
 mod rtt_stats;
 mod run;
+#[cfg(test)]
+mod samples;
 mod services;
 mod status;
 mod targets;

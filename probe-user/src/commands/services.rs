@@ -106,7 +106,8 @@ fn table<const N: usize>(
 
 #[test]
 fn reason_does_not_repeat_the_name_of_its_service() {
-    let reason = |cause| serde_json::json!({"hosts": 1, "state": "dead", "cause": cause});
+    let reason =
+        |cause| serde_json::json!({"hosts": 1, "state": "dead", "cause": cause, "facts": {}});
     let reasons = ["shop: HTTP 503", "shop reported failure"].map(reason);
     let shop = serde_json::json!({"service": "shop", "hosts": 6, "up": 4, "reasons": reasons});
     let page = serde_json::json!({"services": [shop], "states": {}});

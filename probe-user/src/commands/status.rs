@@ -335,12 +335,15 @@ fn other_notes(fleet: &FleetSummary, monitor: &str) -> impl Iterator<Item = Stri
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
+    use crate::commands::samples::{fleet_summary, group_summary};
 
     fn fleet(monitor: &str, states: &str) -> FleetSummary {
-        let group = format!(r#"{{"group": "web", "targets": {{{states}}}, "services": {{}}}}"#);
-        let fleet = format!(r#"{{{monitor}, "groups": [{group}]}}"#);
-        serde_json::from_str(&fleet).unwrap()
+        let object = |fields| serde_json::from_str::<Value>(&format!("{{{fields}}}")).unwrap();
+        let groups = vec![group_summary(json!({"targets": object(states)}))];
+        FleetSummary { groups, ..fleet_summary(object(monitor)) }
     }
 
     #[test]
@@ -369,12 +372,12 @@ mod tests {
     #[test]
     fn those_in_maintenance_are_told_but_raise_no_alarm() {
         let group = |in_maintenance| {
-            let group = format!(
-                r#"{{"group": "web", "targets": {{"up": 3, "zombie": 2}}, "services": {{"dead": 2}},
-                "maintenance": {{"zombie": {in_maintenance}}}, "service_maintenance": {{"dead": {in_maintenance}}}}}"#
-            );
-            let fleet = format!(r#"{{"fit": true, "groups": [{group}]}}"#);
-            serde_json::from_str(&fleet).unwrap()
+            let group = group_summary(json!({
+                "targets": {"up": 3, "zombie": 2}, "services": {"dead": 2},
+                "maintenance": {"zombie": in_maintenance},
+                "service_maintenance": {"dead": in_maintenance},
+            }));
+            fleet_summary(json!({"groups": [group]}))
         };
         let all: FleetSummary = group(2);
         let some: FleetSummary = group(1);

@@ -54,7 +54,6 @@ pub struct JobReport {
     /// What is wrong; `null`: nothing.
     pub fault: Option<String>,
     /// Whether it is in maintenance.
-    #[serde(default)]
     pub maintenance: bool,
     /// Its period, or its cron expression with the zone.
     pub schedule: String,

@@ -22,29 +22,21 @@ pub struct FleetReport {
     /// The targets that were down for longest, and then the others.
     pub targets: Vec<TargetAvailability>,
     /// Which targets and times it lacks, and which damaged files affect it; `null`: none.
-    #[serde(default)]
     pub missing: Option<String>,
     /// The zone of the month, and of times in `missing`.
-    #[serde(default)]
     pub time_zone: String,
     /// The availability that is aimed at, in percent.
-    #[serde(default)]
     pub objective: Option<f64>,
     /// How many targets there were.
-    #[serde(default)]
     pub target_count: usize,
     /// The sum of them.
-    #[serde(default)]
     pub total: AvailabilityReport,
     /// The sums for each value of the label `by`, the least available first.
-    #[serde(default)]
     pub zones: Vec<ZoneAvailability>,
     /// The ten outages that took the most time of hosts.
-    #[serde(default)]
     pub incidents: Vec<IncidentCost>,
     /// Delay and loss, which availability does not show. The report of a service and that of the
     /// archive lack it.
-    #[serde(default)]
     pub network: Option<NetworkReport>,
 }
 
@@ -52,14 +44,12 @@ pub struct FleetReport {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct NetworkReport {
     /// The monitor that measured it; `null` outside of a cluster.
-    #[serde(default)]
     pub monitor: Option<String>,
     /// The zones of the report's hosts, and the groups of those without a zone.
     pub scopes: Vec<ScopeQuality>,
     /// The incidents of loss, delay, MTU, flapping, disputed hosts and partitions, the oldest first.
     pub incidents: Vec<IncidentReport>,
     /// The IDs of those `incidents` that are about HTTP or TLS requests, and not about pings.
-    #[serde(default)]
     pub request_incidents: Vec<String>,
     /// A notice of what these lists lack.
     pub missing: Option<String>,
@@ -74,17 +64,14 @@ pub struct ScopeQuality {
     /// Its name in the history, such as `site=fra` or `group=web`.
     pub scope: String,
     /// The names and values of its labels, from coarse to fine. A group has the label `group`.
-    #[serde(default)]
     pub labels: Vec<[String; 2]>,
     /// Whether its figures also cover hosts outside of the selection.
-    #[serde(default)]
     pub has_other_hosts: bool,
     /// Its value of the label `by`, if that row of `zones` has exactly the same hosts.
     pub zone: Option<String>,
     /// Its name, if that row of `groups` has exactly the same hosts.
     pub group: Option<String>,
     /// Whether the delay and loss of this group or zone now include HTTP or TLS targets.
-    #[serde(default)]
     pub requests: bool,
     /// The median round-trip time; `null` without a reply.
     pub rtt_median_seconds: Option<f64>,
@@ -95,14 +82,11 @@ pub struct ScopeQuality {
     /// The time that these figures cover.
     pub observed_seconds: u64,
     /// The pings that `loss` is a fraction of; `null` unless they were counted in all that time.
-    #[serde(default)]
     pub pings_sent: Option<u64>,
     /// How many of them were lost.
-    #[serde(default)]
     pub pings_lost: Option<u64>,
     /// The fraction of the time in which pinged hosts were dead or cut off, and their pings were
     /// not counted; `null` if `pings_sent` is.
-    #[serde(default)]
     pub unreachable: Option<f64>,
     /// From where to where its pings go today; only if the report has no other zone or group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -174,7 +158,6 @@ pub struct AvailabilityReport {
     /// The longest outage, s.
     pub longest_outage_seconds: f64,
     /// The cause of the longest outage, in the stored words.
-    #[serde(default)]
     pub cause: Option<String>,
     /// That cause for people, with the reasons of failed checks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -183,19 +166,14 @@ pub struct AvailabilityReport {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub facts: Option<Box<CauseFacts>>,
     /// For how long it was in maintenance, s.
-    #[serde(default)]
     pub maintenance_seconds: f64,
     /// For how long this monitor has no record of it, s.
-    #[serde(default)]
     pub unobserved_seconds: f64,
     /// The fraction of the period that was recorded, from 0 to 1.
-    #[serde(default)]
     pub observed: Option<f64>,
     /// Which part of the downtime that the objective allows is left, of 1; negative if it is exceeded.
-    #[serde(default)]
     pub budget_left: Option<f64>,
     /// The same as time, s.
-    #[serde(default)]
     pub budget_left_seconds: Option<f64>,
     /// For a sum of targets: how many incidents had their outages, if any are known.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -152,7 +152,7 @@ mod tests {
         let incident = IncidentDetail {
             report: (&incident("a1")).into(),
             members: from_value(json!([
-                {"group": "switch", "target": "tor-r7", "state": "dead", "cause": "3 missed in a row"},
+                {"group": "switch", "target": "tor-r7", "state": "dead", "behind": false, "cause": "3 missed in a row"},
                 {"group": "web", "target": "web-1", "state": "unknown", "behind": true, "cause": "behind tor-r7, which is dead"},
             ]))
             .unwrap(),

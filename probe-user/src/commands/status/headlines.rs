@@ -63,8 +63,7 @@ mod tests {
 
     #[test]
     fn all_new_incidents_are_named_and_few_old_ones_follow() {
-        let mut fleet: FleetSummary =
-            serde_json::from_str(r#"{"fit": true, "groups": []}"#).unwrap();
+        let mut fleet = crate::commands::samples::fleet_summary(serde_json::json!({}));
         assert_eq!(text(&fleet, ""), "");
         let report = |id: &str| IncidentReport { summary: id.to_owned(), ..(&incident(id)).into() };
         fleet.incidents = ["a", "b", "c", "d", "v", "w", "x", "y", "z"].map(report).into();

@@ -15,6 +15,7 @@ use super::{
     screen,
     view::{TopMode, TopView},
 };
+use crate::commands::samples::{fleet_summary, group_summary};
 
 const NOW: SystemTime = SystemTime::UNIX_EPOCH;
 
@@ -26,7 +27,9 @@ fn target(name: &str, state: &str, missed: u32) -> Value {
         "missed": missed, "pings": {"sent": 100 + missed, "answered": 97, "late": 1}, "rtt_seconds": 0.0005,
         "rtt_quantiles": {"0.5": 0.0004, "0.99": 0.002}, "interval_seconds": 5, "late_after_seconds": 0.5,
         "recent_rtt_seconds": [0.0001, 0.0005, 0.0004, null, null],
-        "services": [{"service": "nginx", "state": "up", "since": "", "age_seconds": 5, "cause": "a beat"}],
+        "services": [{"service": "nginx", "state": "up", "since": "", "age_seconds": 5, "cause": "a beat", "facts": {}, "flapping": false}],
+        "facts": {}, "behind": false, "flapping": false, "lossy": false, "elsewhere": false,
+        "opinion": "", "votes": [], "paths": [], "events": [],
     })
 }
 
@@ -43,16 +46,16 @@ fn answer(query: &TopQuery, targets: &[Value]) -> TopAnswer {
     TopAnswer {
         query: query.clone(),
         at: NOW,
-        summary: serde_json::from_value(json!({
-            "fit": true, "quorum": null, "mass_failures": ["most hosts of group web are silent"],
-            "groups": [{"group": "web", "targets": {"up": 2, "dead": 1}, "services": {}}],
-        }))
-        .unwrap(),
+        summary: fleet_summary(json!({
+            "mass_failures": ["most hosts of group web are silent"],
+            "groups": [group_summary(json!({"targets": {"up": 2, "dead": 1}}))],
+        })),
         states: serde_json::from_value(
-            json!({"fleet": 1, "groups": [{"group": "web", "states": "141"}]}),
+            json!({"fleet": 1, "groups": [{"group": "web", "states": "141", "known_dead": 0}]}),
         )
         .unwrap(),
-        targets: serde_json::from_value(json!({"targets": targets, "next": null})).unwrap(),
+        targets: serde_json::from_value(json!({"fleet": 1, "targets": targets, "next": null}))
+            .unwrap(),
         events: serde_json::from_value(json!([event])).unwrap(),
         opened,
         lists_outliers: false,
@@ -119,18 +122,17 @@ fn unannounced_hosts_and_wholly_dead_groups_come_first() {
     let dead = |name, age: u32, state: &str| {
         let mut target = target(name, "dead", 3);
         target["age_seconds"] = age.into();
-        target["paging"] = json!({"state": state, "reason": "why"});
+        target["paging"] = json!({"state": state, "reason": "why", "deliveries": []});
         target
     };
     let targets =
         [dead("stale", 4_000, "paged"), dead("fresh", 60, "paged"), dead("late", 4_000, "waiting")];
     let mut view = view(&[]);
     let mut answer = answer(&view.query, &targets);
-    answer.summary.groups = serde_json::from_value(json!([
-        {"group": "web", "targets": {"up": 715, "dead": 26}, "services": {}},
-        {"group": "ldap", "targets": {"dead": 3}, "services": {}},
-    ]))
-    .unwrap();
+    answer.summary.groups = vec![
+        group_summary(json!({"group": "web", "targets": {"up": 715, "dead": 26}})),
+        group_summary(json!({"group": "ldap", "targets": {"dead": 3}})),
+    ];
     answer.states.groups[0].states = "1M4E".to_owned();
     view.update(Ok(answer));
     let screen = screen(&view, 100, 24, NOW);
@@ -282,8 +284,8 @@ fn groups_that_do_not_fit_are_counted_and_can_be_reached() {
     let with_groups = |count: usize| {
         let mut view = TopView::new("http://192.0.2.9:9862", "");
         let mut answer = answer(&view.query, &[]);
-        let group = |n| json!({"group": format!("rack-{n}"), "targets": {"up": 1}, "services": {}});
-        answer.summary.groups = serde_json::from_value((1..=count).map(group).collect()).unwrap();
+        let group = |n| group_summary(json!({"group": format!("rack-{n}"), "targets": {"up": 1}}));
+        answer.summary.groups = (1..=count).map(group).collect();
         view.update(Ok(answer));
         view
     };
@@ -308,7 +310,7 @@ fn timed_view(mode: TopMode) -> TopView {
         target["loss"] = 0.05.into();
     }
     targets[2]["rtt_seconds"] = Value::Null;
-    targets[2]["paging"] = json!({"state": "waiting", "reason": "why"});
+    targets[2]["paging"] = json!({"state": "waiting", "reason": "why", "deliveries": []});
     let mut view = TopView::new("http://192.0.2.9:9862", "").in_mode(mode);
     for _ in 0..2 {
         let mut answer = answer(&view.query, &targets);

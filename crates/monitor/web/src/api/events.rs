@@ -46,7 +46,6 @@ pub struct EventPage<E = PastEvent> {
     /// Where the next page begins, for `after`; `null`: this is the last one.
     pub next: Option<String>,
     /// Says which events are missing: the disk could not be read, or the record covers only one shard.
-    #[serde(default)]
     pub missing: Option<String>,
     /// On the last page with `additions`: when the history begins. The targets of the monitor's
     /// first start have no recorded addition.

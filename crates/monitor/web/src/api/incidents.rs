@@ -48,7 +48,6 @@ pub struct IncidentPage {
     /// The incidents.
     pub incidents: Vec<IncidentReport>,
     /// How many of the first incidents are new: they opened within the last hour, and have not recovered.
-    #[serde(default)]
     pub new_incidents: usize,
     /// Where the next page begins, for `after`; `null`: this is the last one.
     pub next: Option<String>,
@@ -68,12 +67,10 @@ pub struct IncidentDetail {
     /// How many hosts were affected, the oldest entry first.
     pub timeline: Vec<IncidentMilestone>,
     /// What rules and agents did while it lasted, the oldest entry first.
-    #[serde(default)]
     pub actions: Vec<IncidentAction>,
     /// The labels that select its scope, if labels do.
     pub selector: Vec<[String; 2]>,
     /// What to check or do first; `null` once it has recovered.
-    #[serde(default)]
     pub first_step: Option<String>,
 }
 
@@ -89,7 +86,6 @@ pub struct IncidentMember {
     /// Its state now; `null`: it is no longer configured.
     pub state: Option<State>,
     /// Whether it is `unknown` behind a dead parent.
-    #[serde(default)]
     pub behind: bool,
     /// The cause of that state; for a host that is `up`, its loss, delay or MTU limit.
     pub cause: Option<String>,

@@ -54,7 +54,6 @@ pub struct MaintenanceReport {
     /// How many these are now.
     pub targets: usize,
     /// The first ten of them.
-    #[serde(default)]
     pub first: Vec<TargetId>,
     /// For a window that selects no targets: what it covers instead, such as `job db-1/backup`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -64,18 +63,14 @@ pub struct MaintenanceReport {
     /// When it ends by itself; the end of the year 9999 with `until_up`.
     pub until: String,
     /// Whether it lasts for each of its targets until that is up.
-    #[serde(default)]
     pub until_up: bool,
     /// Why, for people.
     pub reason: String,
     /// Whether it has not begun yet.
-    #[serde(default)]
     pub planned: bool,
     /// When it recurs; `null`: it does not.
-    #[serde(default)]
     pub cron: Option<String>,
     /// The zone of `cron`.
-    #[serde(default)]
     pub time_zone: Option<String>,
     /// Set if the change holds now, but could not be saved.
     #[serde(default, skip_serializing_if = "Option::is_none")]

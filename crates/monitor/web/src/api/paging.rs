@@ -27,7 +27,6 @@ pub struct PagingReport {
     /// The severity with which the host is announced; `null` if that is not known yet.
     pub severity: Option<Severity>,
     /// What has become of each rule's message about the incident, the worst first.
-    #[serde(default)]
     pub deliveries: Vec<Delivery>,
 }
 

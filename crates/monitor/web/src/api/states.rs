@@ -97,7 +97,6 @@ pub struct GroupStates {
     /// A character for each target: `0` to `6` for its state, or `a` to `g` in maintenance.
     pub states: String,
     /// How many of its targets are in maintenance until they are up.
-    #[serde(default)]
     pub known_dead: u64,
     /// If requested, a character for each target: `0` plus its step, or `-` if it has no value.
     #[serde(default, skip_serializing_if = "String::is_empty")]

@@ -41,22 +41,17 @@ pub struct FleetSummary {
     /// Whether it hears most monitors of its cluster; `null` without a cluster.
     pub quorum: Option<bool>,
     /// The mass failures that last, in the words of the log.
-    #[serde(default)]
     pub mass_failures: Vec<String>,
     /// The open incidents of these targets, in the order of `/api/v1/incidents`.
-    #[serde(default)]
     pub incidents: Vec<IncidentReport>,
     /// How many of the first incidents are new.
-    #[serde(default)]
     pub new_incidents: usize,
     /// Whether an operator holds all actions.
-    #[serde(default)]
     pub actions_held: bool,
     /// The hosts that are up, but out of a load balancer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub up_but_drained: Option<DrainedHosts>,
     /// Why lists of targets could not be read, a sentence for each.
-    #[serde(default)]
     pub failed_lists: Vec<String>,
     /// A sentence for each service that a group declares, but that is watched in another group.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -98,21 +93,16 @@ pub struct GroupSummary {
     /// How many of its targets are in each state.
     pub targets: BTreeMap<String, u64>,
     /// How many of them are lossy, without those in maintenance.
-    #[serde(default)]
     pub lossy: u64,
     /// How many of their services are in each state.
     pub services: BTreeMap<String, u64>,
     /// How many of its targets in each state are in maintenance.
-    #[serde(default)]
     pub maintenance: BTreeMap<String, u64>,
     /// How many services of targets in maintenance are in each state.
-    #[serde(default)]
     pub service_maintenance: BTreeMap<String, u64>,
     /// How many of its `unknown` targets are behind a dead parent, without those in maintenance.
-    #[serde(default)]
     pub behind: u64,
     /// How many of its targets are in maintenance until they are up.
-    #[serde(default)]
     pub known_dead: u64,
 }
 

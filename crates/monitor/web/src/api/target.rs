@@ -49,13 +49,10 @@ pub struct TargetDetail {
     /// How much of the last round trip the host spent itself, s, if it reports its times.
     pub host_time_seconds: Option<f64>,
     /// What this monitor alone thinks of it. In a cluster the verdict can be another one. `unknown` if only others observe it.
-    #[serde(default)]
     pub opinion: String,
     /// What each monitor of the cluster thinks of it; empty without a cluster.
-    #[serde(default)]
     pub votes: Vec<VoteReport>,
     /// The loss on each path, if there are several.
-    #[serde(default)]
     pub paths: Vec<PathReport>,
     /// Where the path to it ends, if it is dead and this was found out.
     pub path_end: Option<String>,
@@ -64,7 +61,6 @@ pub struct TargetDetail {
     /// How far the clock of its host is ahead of the monitor's, s, if it reports its time.
     pub clock_offset_seconds: Option<f64>,
     /// The newest events about it and its services, newest first. `/api/v1/events` also has older ones.
-    #[serde(default)]
     pub events: Vec<PastEvent>,
 }
 

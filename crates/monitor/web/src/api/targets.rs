@@ -35,7 +35,6 @@ use crate::WebState;
 #[derive(Debug, Serialize, Deserialize)]
 pub struct TargetPage {
     /// Changes with the fleet: as long as it is the same as in `/api/v1/states`, positions there are those here.
-    #[serde(default)]
     pub fleet: u64,
     /// The targets.
     pub targets: Vec<TargetSummary>,
@@ -60,19 +59,15 @@ pub struct TargetSummary {
     /// Why it is in maintenance, if it is.
     pub maintenance: Option<String>,
     /// Whether it has paged, or when it will; `null` unless it is down.
-    #[serde(default)]
     pub paging: Option<PagingReport>,
     /// The rules that act on it or are held back, and its agent's restarts during an outage.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub actions: Vec<ActionEffect>,
     /// Whether it is `unknown` behind a dead parent.
-    #[serde(default)]
     pub behind: bool,
     /// Whether it is flapping.
-    #[serde(default)]
     pub flapping: bool,
     /// Whether it lives, but loses too many pings.
-    #[serde(default)]
     pub lossy: bool,
     /// The fraction of its last 60 pings that it lost while it lived; `null` if it does not answer.
     pub loss: Option<f64>,
@@ -81,7 +76,6 @@ pub struct TargetSummary {
     /// Its usual round-trip time, s; `null` until that is learnt.
     pub usual_rtt_seconds: Option<f64>,
     /// Whether only other monitors observe it. This one knows their verdict, and no more.
-    #[serde(default)]
     pub elsewhere: bool,
     /// Pings missed in a row.
     pub missed: u32,
@@ -140,7 +134,6 @@ pub struct ServiceReport {
     #[serde(flatten)]
     pub verdict: VerdictReport,
     /// Whether it is flapping.
-    #[serde(default)]
     pub flapping: bool,
     /// The age of its last heartbeat, s.
     pub beat_age_seconds: Option<f64>,
@@ -158,7 +151,6 @@ pub struct VerdictReport {
     /// Why, for people.
     pub cause: String,
     /// Why, for programs.
-    #[serde(default)]
     pub facts: CauseFacts,
 }
 

@@ -54,7 +54,6 @@ pub struct ServiceReason {
     /// Why, for people.
     pub cause: String,
     /// Why, for programs.
-    #[serde(default)]
     pub facts: CauseFacts,
 }
 
