@@ -1,7 +1,5 @@
 //! `heartprobe extract`.
 
-mod compat;
-
 use std::{
     borrow::Cow,
     fs, io,
@@ -65,7 +63,7 @@ impl ExtractArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
         self.write()?;
-        let count = FILES.len() + MANUAL.len() + APPENDICES.len() + compat::MOVED_PAGES.len();
+        let count = FILES.len() + MANUAL.len() + APPENDICES.len();
         let folder = self.folder.display();
         let program = &self.program;
         stdout::print(format_args!(
@@ -88,9 +86,7 @@ impl ExtractArgs {
             .iter()
             .chain(&APPENDICES)
             .map(|(name, content)| (docs.join(name), relink(content)));
-        let moved =
-            compat::MOVED_PAGES.map(|name| (docs.join(name), compat::forwarding_page(name)));
-        let files: Vec<_> = deploy.chain(manual).chain(moved).collect();
+        let files: Vec<_> = deploy.chain(manual).collect();
         if !self.force {
             let mut changed = Vec::new();
             for (path, content) in &files {
@@ -206,8 +202,7 @@ mod tests {
     fn links_of_the_extracted_manual_lead_to_extracted_files() {
         let folder = tempfile::tempdir().unwrap();
         extract(folder.path(), PROGRAM, false).unwrap();
-        let names = MANUAL.iter().chain(&APPENDICES).map(|(name, _)| *name);
-        for name in names.chain(compat::MOVED_PAGES) {
+        for (name, _) in MANUAL.iter().chain(&APPENDICES) {
             let document = folder.path().join("docs").join(name);
             if document.extension().is_none_or(|kind| kind != "md") {
                 continue;

@@ -77,11 +77,8 @@ impl Tree {
                 .context("`heartprobe extract` fails")?;
             // The manual is in `usr/share/doc` already.
             fs::remove_dir_all(shared.join("docs"))?;
-            // Rule files of earlier releases link to the runbooks there.
-            symlink("docs/runbooks.md", tree.document("runbooks.md")?)?;
         }
         tree.generate(generator)?;
-        tree.add_forwarding_pages(root, generator)?;
         fs::copy(root.join("deploy/copyright"), tree.document("copyright")?)?;
         let changes = tree.document("changelog")?;
         fs::copy(root.join("CHANGELOG.md"), &changes)?;
@@ -108,23 +105,6 @@ impl Tree {
     pub fn make_readable(&self) -> Result<()> {
         let mut change = Command::new("chmod");
         process::run(change.args(["-R", "u=rwX,go=rX"]).arg(&self.folder))
-    }
-
-    /// Adds the pages that `heartprobe extract` leaves at the reference's former paths.
-    fn add_forwarding_pages(&self, root: &Path, generator: &Path) -> Result<()> {
-        let extracted = root.join("target/package/extracted");
-        empty_folder(&extracted)?;
-        process::answer(Command::new(generator).arg("extract").arg(&extracted))
-            .context("`heartprobe extract` fails")?;
-        let manual = self.folder.join("usr/share/doc/heartprobe/docs");
-        for page in fs::read_dir(manual.join("reference"))? {
-            let name = page?.file_name();
-            let forwarding = extracted.join("docs").join(&name);
-            if forwarding.exists() {
-                fs::copy(forwarding, manual.join(name))?;
-            }
-        }
-        Ok(())
     }
 
     /// Returns where a file will be, and creates its folder.
