@@ -1,20 +1,16 @@
-# What the container does with the Debian packages: it upgrades from 0.2.0, switches between them, and purges them. It runs in /trial.
+# What the container does with the Debian packages: it upgrades them, switches between them, and purges them. It runs in /trial.
 set -eu
 export LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive
 
 # dpkg must not ask anything.
 exec </dev/null
 
-# Builds a package with the scripts and conffiles of 0.2.0, around today's program.
+# Builds today's package with an earlier version number.
 build_old_package() {
-  dpkg-deb --extract heartprobe_*.deb old
-  rm old/usr/bin/heartprobe-agent
-  cp -r 0.2.0 old/DEBIAN
-  chmod -R 755 old/DEBIAN
-  echo '# The example of 0.2.0.' >old/etc/heartprobe/heartprobe.yml
+  dpkg-deb --raw-extract heartprobe_*.deb old
   # If deploy/agent.yml changes, every host that has edited its copy is asked a question during the upgrade.
   echo '17b8b2737f6d879c00c73cac7f50feb5  old/etc/heartprobe/agent.yml' | md5sum --check
-  printf 'Version: 0.2.0-0\nArchitecture: %s\nMaintainer: Trial <trial@example.org>\n' "$(dpkg --print-architecture)" >>old/DEBIAN/control
+  sed -i 's/^Version: .*/Version: 0.0.1-1/' old/DEBIAN/control
   dpkg-deb -Znone --build old old.deb
 }
 

@@ -54,7 +54,7 @@ fn boot(root: &Path, release: &Release, script: &str) -> Result<()> {
     fs::create_dir(&files)?;
     let mut copy = Command::new("cp");
     copy.current_dir(root.join("xtask/src/package/trial"))
-        .args(["-r", script, "0.2.0"])
+        .args(["-r", script])
         .arg(root.join("deploy/ansible"));
     for product in Product::ALL {
         let architecture = release.native(product)?.architecture;

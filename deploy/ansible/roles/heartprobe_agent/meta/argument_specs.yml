@@ -36,7 +36,6 @@ argument_specs:
         choices: [auto, deb, tarball]
       heartprobe_agent_program:
         description: >-
-          The program to install. With `auto`, a host keeps the one that it has. A new host gets `heartprobe-agent`, or `heartprobe` if
-          the folder has no `heartprobe-agent`, as for version 0.2.0.
+          The program to install. With `auto`, a host keeps the one that it has. A new host gets `heartprobe-agent`.
         type: str
         choices: [auto, heartprobe-agent, heartprobe]

@@ -10,8 +10,7 @@ heartprobe_agent_current: >-
 heartprobe_agent_chosen: >-
   {{ heartprobe_agent_program if heartprobe_agent_program != 'auto'
   else heartprobe_agent_current if heartprobe_agent_installed.stat.exists
-  else 'heartprobe-agent' if query('ansible.builtin.fileglob', heartprobe_agent_packages ~ '/heartprobe-agent' ~ heartprobe_agent_ending)
-  else 'heartprobe' }}
+  else 'heartprobe-agent' }}
 heartprobe_agent_pattern: "{{ heartprobe_agent_packages }}/{{ heartprobe_agent_chosen }}{{ heartprobe_agent_ending }}"
 heartprobe_agent_found: "{{ query('ansible.builtin.fileglob', heartprobe_agent_pattern) }}"
 heartprobe_agent_copy: "/var/cache/heartprobe.{{ 'deb' if heartprobe_agent_chosen_format == 'deb' else 'tar.gz' }}"
