@@ -179,20 +179,10 @@ const PARTS: [Part; 9] = [
     ("requests", true, requests::run),
 ];
 
-/// The parts of earlier releases.
-const REMOVED: &str = "agent api beats cluster connections faults flood history kernel mesh \
-    million outage page probers report restart scrape votes";
-
 /// Returns the parts that the value of `--only` selects.
 fn parts(names: &str) -> Result<Vec<String>, String> {
     let mut parts = Vec::new();
     for name in names.split(',') {
-        if REMOVED.split(' ').any(|removed| removed == name) {
-            return Err(format!(
-                "error: the part {name} was removed; production measures a whole monitor, and \
-                 `heartprobe simulate` a load of your choice\n{USAGE}"
-            ));
-        }
         if !["rate", "peers"].contains(&name) && PARTS.iter().all(|part| part.0 != name) {
             return Err(format!("error: there is no part {name}\n{USAGE}"));
         }
@@ -278,12 +268,6 @@ mod tests {
         let parts = ["rate", "peers", "rtt"].map(|part| selected.has(part));
         assert_eq!(parts, [true, true, false]);
         assert!(plan("--only rate,pears").is_err());
-    }
-
-    #[test]
-    fn removed_part_is_named() {
-        let error = plan("--only rate,million").err().unwrap();
-        assert!(error.contains("the part million was removed"), "{error}");
     }
 
     #[test]
