@@ -130,7 +130,7 @@ fn assert_form_takes_periods(browser: &Browser<'_>) {
     browser.until("document.querySelector('#page [role=alert]').innerText.includes('expected last night, today')");
     browser.click(".report-periods a");
     browser.until("location.search === '?period=last+night&by=site' && document.querySelector('.report dd').innerText.includes('18:00')");
-    browser.open(&format!("http://{}/report?month=2020-01", Daemon::web()));
+    browser.open(&format!("http://{}/report?period=2020-01", Daemon::web()));
     browser.until("document.querySelector('input[name=period]').value === '2020-01' && document.querySelector('.report')");
     // In Berlin the clocks go forward on 29 March 2026, and in Havana they skip midnight on 8 March.
     for (period, zone, now, expected) in [

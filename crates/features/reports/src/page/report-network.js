@@ -122,7 +122,7 @@ export function largeGraph(graph, incidents, timeZone, width) {
     const parameters = Object.entries({ since, until, step: STEP_NAMES[graph.step_seconds], format: 'csv' }).filter(([, value]) => value);
     const numbers = new URL(`api/v1/latency?${new URLSearchParams([subject, ...parameters])}`, document.baseURI);
     /** @type {(from: Date, to: Date) => void} */
-    const zoom = (from, to) => go(withParameters({ since: from.toISOString(), until: to.toISOString(), period: '', month: '' }));
+    const zoom = (from, to) => go(withParameters({ since: from.toISOString(), until: to.toISOString(), period: '' }));
     // The averages of the steps would differ slightly from the report's own figures.
     const caption = `Round-trip times above, loss below, in steps of ${duration(graph.step_seconds)}`;
     const head = [element('h2', {}, `Delay and loss of ${quality(graph)[0]}`), element('a', { href: numbers, download: 'latency.csv' }, 'This graph as CSV')];

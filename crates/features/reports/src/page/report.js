@@ -34,15 +34,6 @@ let last = { view: null, asked: 0, answer: null };
  *     observed: ?number, budget_left: ?number, budget_left_seconds: ?number, explanation?: string, incidents?: number }} Times */
 
 /**
- * Returns the period of a view as it was written. Older links have `month`.
- * @param {Record<string, string>} view
- * @returns {string}
- */
-function periodOf({ period, month }) {
-    return period || month;
-}
-
-/**
  * Asks for the report of a view, and returns it with its parameters.
  * @param {Record<string, string>} view
  * @returns {Promise<object>}
@@ -50,7 +41,7 @@ function periodOf({ period, month }) {
 async function askReport(view) {
     const { zone, group, label, service, by, objective, since, until } = view;
     const timeZone = zone || LOCAL_ZONE;
-    const period = periodOf(view) ? readPeriod(periodOf(view), timeZone, Date.now()) : { since, until };
+    const period = view.period ? readPeriod(view.period, timeZone, Date.now()) : { since, until };
     const parameters = { ...period, time_zone: timeZone, group, label, service, by, objective };
     return { ...(await ask('report', { ...parameters, limit: LISTED, graphs: true })), parameters };
 }
@@ -94,7 +85,7 @@ function siteOf({ network }, { label }) {
 export function show(report, view) {
     const site = siteOf(report, view);
     const subject = site ? `Network and availability of ${site.scope}` : report.service ? `Availability of ${report.service}` : 'Availability';
-    const title = periodOf(view) && !report.mistake ? `${subject}: ${periodOf(view)}` : subject;
+    const title = view.period && !report.mistake ? `${subject}: ${view.period}` : subject;
     showParts(page, [
         [title, () => element('h1', {}, title)],
         [location.href, () => periods(view)],
@@ -109,7 +100,7 @@ export function show(report, view) {
  * @returns {HTMLElement}
  */
 function periods(view) {
-    const link = (period) => choice(withParameters({ period, month: '', since: '', until: '' }), period, period === view.period);
+    const link = (period) => choice(withParameters({ period, since: '', until: '' }), period, period === view.period);
     return element('nav', { className: 'choices report-periods', ariaLabel: 'Period' }, ...PERIODS.map(link));
 }
 
@@ -119,9 +110,8 @@ function periods(view) {
  * @returns {HTMLElement}
  */
 function form(view, parameters) {
-    const values = { ...view, period: periodOf(view) };
     const field = ([name, text, example]) =>
-        element('label', {}, text, element('input', { name, value: values[name], placeholder: example || LOCAL_ZONE, spellcheck: false }));
+        element('label', {}, text, element('input', { name, value: view[name], placeholder: example || LOCAL_ZONE, spellcheck: false }));
     const csv = new URL('api/v1/report?format=csv', document.baseURI);
     for (const [name, value] of Object.entries(parameters ?? {}).filter(([, value]) => value)) {
         csv.searchParams.set(name, value);

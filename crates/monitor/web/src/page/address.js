@@ -15,7 +15,7 @@ export function currentView() {
     if (page === 'incidents' && group) {
         return { page: 'incident', incident: group, since: parameters.get('since') ?? '', until: parameters.get('until') ?? '' };
     }
-    const names = ['group', 'label', 'state', 'text', 'maintenance', 'by', 'since', 'until', 'job', 'service', 'month', 'period', 'zone', 'objective', 'from', 'to', 'of', 'order', 'skip', 'sort', 'heat'];
+    const names = ['group', 'label', 'state', 'text', 'maintenance', 'by', 'since', 'until', 'job', 'service', 'period', 'zone', 'objective', 'from', 'to', 'of', 'order', 'skip', 'sort', 'heat'];
     const filters = Object.fromEntries(names.map((name) => [name, parameters.get(name) ?? '']));
     return { page: page || 'fleet', ...filters, isWall: parameters.has('wall') };
 }
