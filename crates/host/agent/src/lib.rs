@@ -7,7 +7,6 @@ mod agent;
 pub mod beats;
 mod checks;
 pub mod commands;
-mod compat;
 pub mod config;
 mod liveness;
 pub mod program;

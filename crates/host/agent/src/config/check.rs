@@ -9,8 +9,6 @@ use crate::checks::{
     Check, CommandCheck, FileCheck, HttpCheck, PidFileCheck, ProcessCheck, SystemdCheck, TcpCheck,
 };
 
-use crate::compat::is_only_in_working_directory;
-
 /// Reads the value of the key that names a kind of check.
 type Reader = fn(&Field<'_>) -> Option<Check>;
 
@@ -88,9 +86,8 @@ pub(super) fn read_command(field: &Field<'_>) -> Option<CommandCheck> {
         return field.refuse("expected a program: [PROGRAM, ARGUMENTS..]");
     };
     // A name without a slash is looked up in PATH.
-    let beside = field.folder.join(&*program);
-    if program.contains('/') && !is_only_in_working_directory(program, &beside) {
-        *program = beside.to_string_lossy().into_owned();
+    if program.contains('/') {
+        *program = field.folder.join(&*program).to_string_lossy().into_owned();
     }
     Some(CommandCheck { argv })
 }

@@ -104,7 +104,7 @@ fn path_of_a_program_is_relative_to_the_file() {
         ("/bin/check", "/bin/check"),
         ("check", "check"),
         // This exists only in the working directory.
-        ("src/lib.rs", "src/lib.rs"),
+        ("src/lib.rs", "/nonexistent/src/lib.rs"),
     ] {
         let service = format!("{{name: a, check: {{command: [{program}, a/b]}}}}");
         let agent = read(&format!("{{monitors: [m], services: [{service}]}}")).unwrap();
