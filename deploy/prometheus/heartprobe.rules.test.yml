@@ -245,6 +245,7 @@ tests:
     input_series:
       - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x3000'}
       - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="slow", severity="warning", id="a1", since="22:05 UTC", url="http://a:9862/incidents/a1", scope="site=lon", total="80", cause="48 ms, usually 9 ms"}', values: '80x24 0x10'}
+      - {series: 'heartprobe_incident_reported_timestamp_seconds{instance="a", job="heartprobe", kind="slow", id="a1", symptom="latency"}', values: '0+30x24'}
     promql_expr_test:
       - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="HeartprobeGroupSlow"}', value: 1}]}
       - {expr: *firing, eval_time: 13m}
@@ -263,6 +264,7 @@ tests:
     input_series:
       - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x3000'}
       - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="slow", severity="warning", id="a1", since="22:05 UTC", url="http://a:9862/incidents/a1", scope="target=web/web-1", total="1", cause="48 ms, usually 9 ms", group="web", target="web-1"}', values: '1x24 0x10'}
+      - {series: 'heartprobe_incident_reported_timestamp_seconds{instance="a", job="heartprobe", kind="slow", id="a1", symptom="latency"}', values: '0+30x24'}
     promql_expr_test:
       - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="HeartprobeTargetSlow"}', value: 1}]}
       - {expr: *firing, eval_time: 13m}
@@ -721,14 +723,14 @@ tests:
       - {expr: *firing, eval_time: 10m, exp_samples: [{labels: '{alertname="HeartprobeMonitorDown"}', value: 1}]}
       - {expr: *firing, eval_time: 20m, exp_samples: [{labels: '{alertname="HeartprobeClusterAbsent"}', value: 2}, {labels: '{alertname="HeartprobeMonitorNoQuorum"}', value: 1}]}
 
-  - name: 'neither the first id of a new member nor a rollback makes a cluster absent'
+  - name: 'the first id of a new member makes no cluster absent'
     interval: 30s
     input_series:
       - {series: 'heartprobe_monitor_info{instance="a", job="heartprobe", cluster_identity="first"}', values: '1 stale'}
       - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '_ 1x4 stale'}
       - {series: 'heartprobe_monitor_info{instance="a", job="heartprobe", cluster_identity="fra"}', values: '_ 1x4 stale'}
       - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x30'}
-      - {series: 'heartprobe_monitor_info{instance="b", job="heartprobe", cluster_identity="fra"}', values: '1x10 stale'}
+      - {series: 'heartprobe_monitor_info{instance="b", job="heartprobe", cluster_identity="fra"}', values: '1x30'}
     promql_expr_test:
       - {expr: *firing, eval_time: 5m}
       - {expr: *firing, eval_time: 15m}
@@ -823,7 +825,7 @@ tests:
       - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="HeartprobeUnwatched"}', value: 1}]}
       - {expr: *firing, eval_time: 3m}
 
-  - name: 'HeartprobeMonitorNoLeader: the leader of another cluster does not count, but one without an id does'
+  - name: 'HeartprobeMonitorNoLeader: the leader of another cluster does not count'
     interval: 30s
     input_series:
       - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '1x30'}
@@ -832,10 +834,9 @@ tests:
       - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x30'}
       - {series: 'heartprobe_monitor_info{instance="b", job="heartprobe", cluster_identity="ams"}', values: '1x30'}
       - {series: 'heartprobe_cluster_leader{instance="b", job="heartprobe"}', values: '1x30'}
-      - {series: 'heartprobe_cluster_leader{instance="old", job="heartprobe"}', values: '1x10 0x20'}
     promql_expr_test:
-      - {expr: *firing, eval_time: 5m}
-      - {expr: *firing, eval_time: 10m, exp_samples: [{labels: '{alertname="HeartprobeMonitorNoLeader"}', value: 1}]}
+      - {expr: *firing, eval_time: 1m}
+      - {expr: *firing, eval_time: 5m, exp_samples: [{labels: '{alertname="HeartprobeMonitorNoLeader"}', value: 1}]}
 
   - name: 'The last text about a host says if it has not recovered'
     interval: 30s
@@ -852,7 +853,7 @@ tests:
               description: 'A host does not answer. u'
               runbook_url: 'u'
 
-  - name: 'Watchdog fires only while a monitor can alert, or one of 0.3.0 works'
+  - name: 'Watchdog fires only while a monitor can alert'
     interval: 30s
     input_series:
       - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '_ 1x10'}
@@ -861,4 +862,4 @@ tests:
       - {expr: &watchdog 'count(ALERTS{alertname="Watchdog", watchdog="heartprobe", alertstate="firing"})', eval_time: 0s}
       - {expr: *watchdog, eval_time: 30s, exp_samples: [{labels: '{}', value: 1}]}
       - {expr: *watchdog, eval_time: 1m}
-      - {expr: *watchdog, eval_time: 1m30s, exp_samples: [{labels: '{}', value: 1}]}
+      - {expr: *watchdog, eval_time: 1m30s}

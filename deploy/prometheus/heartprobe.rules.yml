@@ -8,7 +8,7 @@ groups:
   # min             An incident that has ended is 0 and its id is never used again, so one monitor that reports the end is enough.
   # max_over_time   The fallback has the peak, because the message of a resolved alert repeats its last text.
   # query           The monitor's sentence changes. As a label it would make a new alert each time.
-  # else            The fallback, for monitors up to 0.5.0, during failed scrapes, and in most rules for Grafana.
+  # else            The fallback, during failed scrapes and in most rules for Grafana.
   #                 It omits a count of 1, which is also the value of an open incident whose hosts have all recovered.
   - name: heartprobe-outages
     rules:
@@ -26,14 +26,10 @@ groups:
           )
           unless on (id) heartprobe_incident_affected > 0
 
-      # Slower than usual, as opposed to overloaded. Monitors up to 0.3.0 say so only in the cause
+      # Slower than usual, as opposed to overloaded
       - record: heartprobe:latency_incidents
         expr: |
-          group by (id) (
-            last_over_time(heartprobe_incident_reported_timestamp_seconds{symptom="latency"}[1d])
-            or last_over_time(heartprobe_incident_affected{kind="slow", cause=~".* ms, usually .*"}[1d])
-            unless on (id) last_over_time(heartprobe_incident_reported_timestamp_seconds{kind="slow"}[1d])
-          )
+          group by (id) (last_over_time(heartprobe_incident_reported_timestamp_seconds{symptom="latency"}[1d]))
 
       - alert: HeartprobeHostsDown
         expr: |
@@ -245,14 +241,13 @@ groups:
           unless ignoring (reason) heartprobe_monitor_unfit{reason!="behind-schedule"} == 1
           unless heartprobe_cluster_quorum == 0
 
-      # The monitors of the last day that share no cluster_identity with a working monitor. One that was rolled back to 0.3.0 keeps its last id
+      # The monitors of the last day that share no cluster_identity with a working monitor
       - record: heartprobe:monitors_of_absent_clusters
         expr: |
           last_over_time(heartprobe_monitor_info[1d])
           unless ignoring (cluster_identity) (
             last_over_time(heartprobe_monitor_info[1d]) and on (cluster_identity) (
-              (heartprobe_monitor_info or ignoring (cluster_identity) last_over_time(heartprobe_monitor_info[1d]))
-              and ignoring (cluster_identity) heartprobe:working_monitors
+              heartprobe_monitor_info and ignoring (cluster_identity) heartprobe:working_monitors
             )
           )
 
@@ -408,14 +403,13 @@ groups:
           description: 'The opinions of the monitor {{ $labels.peer }} do not reach {{ $value }} of the others.'
           runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitornotheard
 
-      # No monitor leads at all, or only those of other clusters do. A leader up to 0.3.0 has no cluster_identity, and may belong to any
+      # No monitor leads at all, or only those of other clusters do
       - alert: HeartprobeMonitorNoLeader
         expr: |
           sum(heartprobe_cluster_leader) == 0
           unless on () heartprobe_cluster_quorum == 0
           or on () group by (cluster_identity) (heartprobe_monitor_info and ignoring (cluster_identity) heartprobe_cluster_leader)
           unless on (cluster_identity) (heartprobe_monitor_info and ignoring (cluster_identity) (heartprobe_cluster_leader == 1 or heartprobe_cluster_quorum == 0))
-          unless on () (heartprobe_cluster_leader == 1 unless ignoring (cluster_identity) heartprobe_monitor_info)
         for: 2m
         keep_firing_for: 5m
         labels: {severity: warning}
@@ -474,11 +468,11 @@ groups:
           runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobeactionsheld
 
       # Fires while the chain from pings to alerts works. Send it to a service that raises an alarm when it stops.
-      # Monitors up to 0.3.0 lack the first metric. The second line selects nothing, but fails when the incidents cannot be queried
+      # The second line selects nothing, but fails when the incidents cannot be queried
       # Route it by the label watchdog: kube-prometheus has an alert of this name that always fires
       - alert: Watchdog
         expr: |
-          group(heartprobe_monitor_alerting == 1 or heartprobe:working_monitors unless heartprobe_monitor_alerting)
+          group(heartprobe_monitor_alerting == 1)
           or count(last_over_time(heartprobe_incident_affected[1d])) < 0
         labels: {severity: none, watchdog: heartprobe}
         annotations:

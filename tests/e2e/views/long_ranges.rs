@@ -283,7 +283,7 @@ fn unknown_hides_no_failure_and_up_hides_no_unknown() {
 #[test]
 fn old_outages_leave_room_for_hosts_without_a_down_time() {
     require_programs!("promtool");
-    // A critical host, and a dead one of a 0.7.0 monitor.
+    // Two hosts that are not dead yet.
     let mut input = vec![of_host("missed", 100, "2x125"), of_host("missed", 101, "60x125")];
     for metric in ["missed", "down_seconds"] {
         input.extend((0..100).map(|host| of_host(metric, host, "86400x125")));

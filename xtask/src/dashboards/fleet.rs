@@ -45,8 +45,8 @@ fn now() -> [Panel; 6] {
 fn hosts() -> [Panel; 4] {
     let down = "max by (group, target) (heartprobe_target_down_seconds)";
     let missed = "max by (group, target) (heartprobe_target_missed > 1)";
-    // Hosts that are not dead yet, and those of monitors up to 0.7.0, have no down time. They are
-    // ranked separately, because missed pings do not compare with seconds.
+    // Hosts that are not dead yet have no down time. They are ranked separately, because missed
+    // pings do not compare with seconds.
     let listed = format!("(bottomk(100, {down}) or bottomk(100, {missed} unless {down}))");
     let column = |figure: &str| format!("{figure} and {listed}");
     [

@@ -20,8 +20,8 @@ pub fn per_cluster_by_instance(labels: &str, series: &str) -> String {
     join_identity(labels, series, "on (job, instance)", "by (job, instance)")
 }
 
-/// Monitors up to 0.3.0 have no identity, and count as one cluster. `topk` keeps the join valid
-/// while a former identity is not yet stale.
+/// After a failed scrape a monitor has no identity, and `or` keeps the peak of that step. `topk`
+/// keeps the join valid while a former identity is not yet stale.
 ///
 /// A monitor without quorum calls dead hosts unknown, so it counts only if no other has a quorum.
 fn join_identity(labels: &str, series: &str, matching: &str, per_monitor: &str) -> String {
