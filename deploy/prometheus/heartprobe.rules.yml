@@ -288,10 +288,10 @@ groups:
           description: 'The monitor {{ $labels.instance }} cannot be scraped.'
           runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitordown
 
-      # A link that hides fewer targets has an extent, and raises HeartprobeUnwatched
+      # A link that hides fewer targets raises HeartprobeUnwatched
       - alert: HeartprobeMonitorBlind
         expr: |
-          heartprobe_monitor_unfit{reason="link-down", extent=""} == 1
+          heartprobe_monitor_unfit{reason="link-down"} == 1
         for: 1m
         keep_firing_for: 5m
         labels: {severity: warning}

@@ -1,14 +1,9 @@
 //! Whether the monitor itself can judge, and why not.
 
-mod compat;
-mod gauges;
-
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::Relaxed};
 
 use heartprobe_os::{metrics::register, supervisor};
-use prometheus::{IntGauge, Registry};
-
-use self::gauges::UnfitGauges;
+use prometheus::{IntGauge, IntGaugeVec, Opts, Registry};
 
 /// Why the monitor cannot judge its whole fleet in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +39,6 @@ pub struct FitnessMetrics {
     fit: IntGauge,
     /// In the order of [`Unfit::ALL`]: the gauge, and a bit for each prober with this reason.
     unfit: Vec<(IntGauge, AtomicU8)>,
-    gauges: UnfitGauges,
     /// Whether the incident tracker could judge at its last step.
     is_tracking: AtomicBool,
     is_in_crash_loop: AtomicBool,
@@ -58,7 +52,9 @@ impl FitnessMetrics {
     /// Registers them. The monitor is not fit until [`FitnessMetrics::set`] says so.
     pub(super) fn new(registry: &Registry) -> Self {
         let fit = IntGauge::new("heartprobe_monitor_fit", "1 while the monitor itself can judge.");
-        let gauges = register(registry, UnfitGauges::new());
+        let help = "1 while the monitor cannot judge for this reason.";
+        let gauges = IntGaugeVec::new(Opts::new("heartprobe_monitor_unfit", help), &["reason"]);
+        let gauges = register(registry, gauges);
         Self {
             fit: register(registry, fit),
             is_tracking: false.into(),
@@ -67,11 +63,10 @@ impl FitnessMetrics {
             are_pages_failing: false.into(),
             unfit: Unfit::ALL
                 .map(|reason| {
-                    let gauge = gauges.by_reason.with_label_values(&[reason.name()]);
+                    let gauge = gauges.with_label_values(&[reason.name()]);
                     (gauge, AtomicU8::new(0))
                 })
                 .into(),
-            gauges,
         }
     }
 
@@ -98,11 +93,6 @@ impl FitnessMetrics {
             is_fit &= !is_reason && others == 0;
         }
         self.fit.set(is_fit.into());
-    }
-
-    /// Notes whether a dead link hides any target of a prober. That alone leaves the monitor fit.
-    pub fn set_hidden_targets(&self, prober: u8, has_any: bool) {
-        self.gauges.partial.set_hidden_targets(prober, has_any);
     }
 
     /// Sets [`Unfit::Stalled`], which a prober that hangs could not do itself.

@@ -27,9 +27,6 @@ pub(crate) struct Fitness {
     needed: Vec<InterfaceIndex>,
     /// Whether most targets were hidden at the last sample.
     is_mostly_blind: bool,
-    has_hidden_targets: bool,
-    /// Where the search for a hidden target continues. It stays at a target that it has found.
-    search_position: usize,
     next_sample: Moment,
     /// When a link of the targets' routes last worked, and when the newest answered ping left.
     linked: Moment,
@@ -111,17 +108,6 @@ impl Fitness {
         *self.excused.entry((interface, excuse)).or_default() += 1;
     }
 
-    /// Continues the search for any hidden target, because the sample can miss a few of many.
-    fn find_hidden_target(&mut self, context: &Context) -> bool {
-        let count = context.fleet.targets.len();
-        let start = self.search_position;
-        let found = (start..start + count.min(MAX_SAMPLED))
-            .map(|position| position % count)
-            .find(|&index| is_hidden(context, index) == Some(true));
-        self.search_position = found.unwrap_or(start + MAX_SAMPLED);
-        found.is_some()
-    }
-
     /// Updates the monitor's fitness at `now`.
     pub(crate) fn check(&mut self, context: &Context, is_behind: bool, now: Moment) {
         // A monitor that sends no pings needs no link for them.
@@ -149,15 +135,12 @@ impl Fitness {
         // A side link hides only the hosts behind it, and the old uplink after a failover hides none.
         if all_work && needed.is_empty() {
             self.is_mostly_blind = false;
-            self.has_hidden_targets = false;
         } else if now >= self.next_sample {
             self.next_sample = now + SAMPLE_INTERVAL;
             self.is_mostly_blind = are_most_targets_hidden(context);
-            self.has_hidden_targets = self.find_hidden_target(context);
         }
         let prober = context.share.prober;
         let metrics = &context.metrics.fitness;
-        metrics.set_hidden_targets(prober, self.has_hidden_targets);
         metrics.set(prober, |reason| match reason {
             Unfit::LinkDown => !has_link || self.is_mostly_blind,
             Unfit::ReceiveOverflow => now < self.lossy_until,
