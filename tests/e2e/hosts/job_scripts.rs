@@ -15,14 +15,13 @@ use crate::{
 };
 
 #[test]
-fn requests_and_configuration_for_0_2_0_work_and_refusals_are_shown() {
+fn unknown_parameters_are_ignored_and_refusals_are_shown() {
     require_root!();
     let net = Net::new();
     let files = folder();
     write_secrets(files.path());
-    let config = "jobs: [{name: backup, every: 1M, token_file: uuid}]";
+    let config = "jobs: [{name: backup, every: 1month, token_file: uuid}]";
     let daemon = Daemon::run_by_in(listening(), files, &net.monitor, config);
-    assert!(daemon.until_logged("means months").contains("jobs[0].every"));
     let queries = ["host=db-1", "status=ok", "msg=copied+3/3", "rid=7", "rid=7", "exit=3"];
     let statuses = queries.map(|query| curl(&net.monitor, &format!("/{UUID}?{query}")));
     assert_eq!(statuses, [200, 200, 200, 200, 200, 400]);

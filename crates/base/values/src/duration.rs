@@ -57,17 +57,13 @@ pub fn rounded(millis: u64) -> String {
     }
 }
 
-/// Returns a warning if a duration has the unit `M`: it means months, but people often mean minutes.
-pub fn warning(text: &str) -> Option<String> {
-    let mut units = text.split(|c: char| !c.is_alphabetic());
-    units
-        .any(|unit| unit == "M")
-        .then(|| format!("the unit \"M\" in {text:?} means months; write m for minutes, or months"))
-}
-
 /// Parses a duration.
 pub fn parse(text: &str) -> Result<Duration, DurationError> {
     use humantime::DurationError as Error;
+    // humantime reads it as months, but people often mean minutes.
+    if text.split(|c: char| !c.is_alphabetic()).any(|unit| unit == "M") {
+        return Err(DurationError::AmbiguousUnit(text.into()));
+    }
     humantime::parse_duration(text).map_err(|error| match error {
         // `0` parses, so only other numbers come here.
         Error::UnknownUnit { unit, .. } if unit.is_empty() => {
@@ -95,11 +91,10 @@ mod tests {
     }
 
     #[test]
-    fn capital_m_is_months_with_a_warning() {
+    fn capital_m_is_refused() {
         for text in ["10M", "10 M", "1h30M", "1M30s", "0.5M"] {
-            let plain = text.replace('M', "months");
-            assert_eq!(parse(text).unwrap(), parse(&plain).unwrap());
-            assert!(warning(text).is_some() && warning(&plain).is_none());
+            assert_eq!(parse(text), Err(DurationError::AmbiguousUnit(text.into())));
+            assert!(parse(&text.replace('M', "months")).is_ok());
         }
     }
 

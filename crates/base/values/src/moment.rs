@@ -60,9 +60,6 @@ pub fn parse(text: &str, now: SystemTime) -> Result<SystemTime, MomentError> {
         // Nothing was recorded before the epoch.
         return Ok(UNIX_EPOCH + Duration::try_from(since_epoch(&date)).unwrap_or_default());
     }
-    if duration::warning(text).is_some() {
-        return Err(MomentError::Duration(duration::DurationError::AmbiguousUnit(text.into())));
-    }
     let ago = duration::parse(text).map_err(MomentError::Duration)?;
     let moment = now.checked_sub(ago);
     moment.ok_or_else(|| MomentError::TooEarly(text.into()))

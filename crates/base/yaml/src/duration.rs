@@ -2,7 +2,7 @@
 
 use std::{ops::RangeInclusive, time::Duration};
 
-use heartprobe_values::duration::{parse, show, warning};
+use heartprobe_values::duration::{parse, show};
 
 use super::{
     problem::{Path, Problems},
@@ -13,9 +13,6 @@ use crate::Node;
 /// Reads a duration.
 pub fn read(node: &Node, path: &Path<'_>, problems: &Problems) -> Option<Duration> {
     let text = text(node, path, problems)?;
-    if let Some(warning) = warning(text) {
-        tracing::warn!("{}: {path}: {warning}", problems.name(node.place));
-    }
     parse(text).map_err(|what| problems.add(node.place, path, what)).ok()
 }
 

@@ -212,12 +212,7 @@ async fn begin_maintenance(
     live.overview();
     Ok(answer(&MaintenanceReport {
         warning: save_warning(&live.maintenance).await,
-        notices: doubt
-            .into_iter()
-            .chain(left_out)
-            .chain(backdated)
-            .chain(heartprobe_values::duration::warning(&request.r#for))
-            .collect(),
+        notices: doubt.into_iter().chain(left_out).chain(backdated).collect(),
         ..MaintenanceReport::new(first, &targets, &fleet, live)
     }))
 }
