@@ -1,5 +1,6 @@
 //! `heartprobe replay`.
 
+mod compat;
 mod error;
 mod events;
 mod file;

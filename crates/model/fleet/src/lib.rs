@@ -17,7 +17,6 @@ mod id;
 mod identity;
 mod index;
 mod labels;
-pub mod literal;
 pub mod matchers;
 mod name_holders;
 mod name_search;

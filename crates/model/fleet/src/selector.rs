@@ -19,7 +19,7 @@ static HEAD_WITHOUT_COMMA: LazyLock<Regex> = LazyLock::new(|| pattern(&format!(r
 static QUOTED: LazyLock<Regex> =
     LazyLock::new(|| pattern(r#"^("(?:[^"\\]|\\.)*"|'[^']*')\s*(?:,|$)"#));
 
-pub(super) fn pattern(text: &str) -> Regex {
+fn pattern(text: &str) -> Regex {
     Regex::new(text).expect("a valid pattern")
 }
 
@@ -104,15 +104,10 @@ fn split_value(text: &str) -> Result<(Cow<'_, str>, &str), SelectorError> {
         Some(next) => (&text[..next.start()], &text[next.start() + 1..]),
         None => (text, ""),
     };
-    if inner_name(value).is_some() {
+    if HEAD_WITHOUT_COMMA.is_match(value) {
         return Err(SelectorError::MissingComma(value.into()));
     }
     Ok((value.trim_end().into(), rest))
-}
-
-/// Returns the name of the first condition that a value seems to contain.
-pub(super) fn inner_name(value: &str) -> Option<&str> {
-    Some(HEAD_WITHOUT_COMMA.captures(value)?.get(1)?.as_str())
 }
 
 /// Returns two conditions that require different values of one label, which no target can meet.

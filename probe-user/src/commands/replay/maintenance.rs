@@ -21,7 +21,7 @@ use heartprobe_time::time_set::TimeSet;
 use heartprobe_verdicts::cause::CauseKind;
 use probe_common::index::TargetIndex;
 
-use super::Outages;
+use super::{Outages, compat};
 
 /// The event of a window's end follows its planned end by less than this.
 const END_DELAY: u64 = 5_000;
@@ -104,10 +104,7 @@ pub(super) fn add_recorded(
         let hosts = match incident_id(text) {
             _ if windows.is_empty() => continue,
             Some(id) => incidents.get(id).cloned(),
-            None => {
-                let plan = Hosts::parse(text, fleet).and_then(|hosts| hosts.plan(None));
-                plan.ok().map(|plan| search.find(&plan.selector).iter().map(TargetIndex).collect())
-            }
+            None => recorded_hosts(text, fleet, &mut search),
         };
         let Some(hosts) = hosts else {
             outages.warnings.push(format!(
@@ -122,6 +119,22 @@ pub(super) fn add_recorded(
         });
         outages.maintenance.extend(windows);
     }
+}
+
+/// Returns the hosts that the event of a window describes.
+fn recorded_hosts(
+    text: &str,
+    fleet: &Fleet,
+    search: &mut TargetSearch<'_>,
+) -> Option<Arc<[TargetIndex]>> {
+    if let Some(labels) = compat::unquoted_labels(text) {
+        let hosts = search.with_labels(&labels);
+        if !hosts.is_empty() {
+            return Some(hosts.iter().map(TargetIndex).collect());
+        }
+    }
+    let plan = Hosts::parse(text, fleet).and_then(|hosts| hosts.plan(None)).ok()?;
+    Some(search.find(&plan.selector).iter().map(TargetIndex).collect())
 }
 
 /// Tells the virtual monitor when each host was in maintenance.
@@ -204,4 +217,20 @@ fn cut_off(
         parts = parts.into_iter().flat_map(of_parent).collect();
     }
     parts
+}
+
+#[test]
+fn recorded_window_keeps_its_hosts_with_and_without_quotes() {
+    let config = r#"groups: [{name: web, probe: icmp, targets: [
+        {address: 192.0.2.1, labels: {q: x}}, {address: 192.0.2.2, labels: {q: "'x'"}},
+        {address: 192.0.2.3, labels: {q: "a b=c"}}, {address: 192.0.2.4, labels: {q: "x, q=y"}}]}]"#;
+    let mut config = heartprobe_config::testing::read(config, &[]).unwrap();
+    let fleet = config.take_fleet(|_| None).succeed(&Fleet::default(), &[]);
+    let mut search = TargetSearch::new(&fleet);
+    for (text, host) in
+        [("q=x", 0), ("q='x'", 1), (r#"q="'x'""#, 1), ("q=a b=c", 2), ("q=x, q=y", 3)]
+    {
+        let hosts = recorded_hosts(text, &fleet, &mut search).unwrap();
+        assert_eq!(*hosts, [TargetIndex(host)], "{text}");
+    }
 }

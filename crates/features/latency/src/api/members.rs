@@ -115,7 +115,7 @@ impl Members {
         let settings = live.incidents.settings.load_full();
         let fleet = &*overview.fleet;
         let topology = &settings.topology;
-        let labels = label.map(|label| label.read(fleet)).transpose()?;
+        let labels = label.map(Selector::read).transpose()?;
         let matcher = TargetMatcher {
             group: group.map(|name| find_group(fleet, name)).transpose()?,
             labels: labels.as_ref(),

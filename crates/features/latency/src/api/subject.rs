@@ -47,7 +47,7 @@ impl LatencySubject {
                 }
             }
             (None, None, Some(label)) => {
-                let labels = &label.read(&overview.fleet)?;
+                let labels = &label.read()?;
                 let settings = live.incidents.settings.load();
                 let mut zone = Self::zone(&overview, &settings.topology, labels);
                 if zone.series.is_none() {

@@ -5,7 +5,7 @@ use std::{
     error::Error,
 };
 
-use heartprobe_fleet::{Fleet, Group, TargetSearch, literal, matchers::LabelMatchers, selector};
+use heartprobe_fleet::{Fleet, Group, TargetSearch, matchers::LabelMatchers, selector};
 use heartprobe_values::did_you_mean;
 
 use super::{Plan, Repeat};
@@ -60,7 +60,6 @@ impl Hosts {
         if fleet.groups.iter().any(is_meant) {
             return Ok(labels(&[("group", text)]));
         }
-        let text = &*literal::quote(text, fleet);
         let matchers = LabelMatchers::try_from(text.to_owned()).map_err(|error| {
             if text.contains('=') {
                 HostsError::Selector(error.into())
@@ -147,12 +146,21 @@ impl SelectorDoubt {
     }
 }
 
-/// Returns `GROUP/TARGET`, or labels as a selector.
+/// Returns `GROUP/TARGET`, or labels as a selector, with quotes only if it needs them.
 pub(super) fn describe(labels: &BTreeMap<String, String>) -> String {
     if let ([Some(group), Some(target)], 2) =
         (["group", "target"].map(|name| labels.get(name)), labels.len())
     {
         return format!("{group}/{target}");
     }
-    labels.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(",")
+    let conditions: Vec<_> = labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    let plain = conditions.join(",");
+    let is_clear = selector::parse(&plain).is_ok_and(|read| {
+        let read = read.iter().map(|one| (one.name, &*one.value));
+        read.eq(labels.iter().map(|(name, value)| (&**name, &**value)))
+    });
+    if is_clear {
+        return plain;
+    }
+    LabelMatchers::of_labels(labels).map_or(plain, String::from)
 }

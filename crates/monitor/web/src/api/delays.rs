@@ -205,7 +205,7 @@ async fn get_delays(
 fn scan(overview: &Overview<'_>, filter: &DelayFilter) -> Result<DelayReport, Problem> {
     let fleet = &overview.fleet;
     let group = filter.group.as_deref().map(|name| find_group(fleet, name));
-    let labels = filter.label.as_ref().map(|label| label.read(fleet));
+    let labels = filter.label.as_ref().map(Selector::read);
     let labels = labels.transpose()?;
     let matcher = TargetMatcher {
         group: group.transpose()?,

@@ -2,20 +2,20 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use heartprobe_fleet::{Fleet, literal, matchers::LabelMatchers};
+use heartprobe_fleet::matchers::LabelMatchers;
 use heartprobe_http::problem::Problem;
 use heartprobe_values::{did_you_mean, moment};
 use heartprobe_verdicts::verdict::State;
 use serde::Deserialize;
 
-/// A selector as it is written. Only the fleet tells what some of them mean.
+/// A selector as it is written.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Selector(String);
 
 impl Selector {
     /// Reads it. That can take long, so not on the event loop.
-    pub fn read(&self, fleet: &Fleet) -> Result<LabelMatchers, Problem> {
-        let read = LabelMatchers::try_from(literal::quote(&self.0, fleet).into_owned());
+    pub fn read(&self) -> Result<LabelMatchers, Problem> {
+        let read = LabelMatchers::try_from(self.0.clone());
         read.map_err(|error| Problem::bad_request(format!("label: {error}")))
     }
 }

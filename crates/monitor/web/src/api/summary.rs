@@ -161,7 +161,7 @@ impl SummaryFilter {
         }
         let fleet = &overview.fleet;
         let group = self.group.as_deref().map(|name| find_group(fleet, name));
-        let labels = self.label.as_ref().map(|label| label.read(fleet));
+        let labels = self.label.as_ref().map(Selector::read);
         let labels = labels.transpose()?;
         let matcher = TargetMatcher {
             group: group.transpose()?,

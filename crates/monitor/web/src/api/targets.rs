@@ -392,7 +392,7 @@ fn find(overview: &Overview<'_>, filter: &TargetFilter) -> Result<TargetPage, Pr
     let group = filter.group.as_deref();
     let group = group.map(|name| find_group(&overview.fleet, name));
     let text = filter.text.as_deref().map(TextMatcher::new);
-    let labels = filter.label.as_ref().map(|label| label.read(&overview.fleet));
+    let labels = filter.label.as_ref().map(Selector::read);
     let labels = labels.transpose()?;
     let matcher = TargetMatcher {
         group: group.transpose()?,

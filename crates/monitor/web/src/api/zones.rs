@@ -84,7 +84,7 @@ async fn get_zones(
     }
     let overview = live.overview();
     let alphabet = Alphabet { behind: query.behind, paging: query.paging, heat: query.heat };
-    let labels = query.label.map(|label| label.read(&overview.fleet));
+    let labels = query.label.as_ref().map(Selector::read);
     let labels = labels.transpose()?;
     let group = query.group.map(|name| find_group(&overview.fleet, &name));
     let matcher = TargetMatcher {

@@ -30,7 +30,7 @@ fn costly_selector_is_refused_by_every_route() {
 }
 
 #[test]
-fn values_are_literal_where_the_fleet_has_them_so() {
+fn meaning_of_a_selector_does_not_depend_on_the_fleet() {
     let labels = [
         ("note", "a b=c"),
         ("dsn", "a;b=c"),
@@ -45,39 +45,40 @@ fn values_are_literal_where_the_fleet_has_them_so() {
     ];
     let mut server =
         Server::start(labelled(labels.iter().map(|&(name, value)| (name, value.to_owned()))));
+    let find = |selector: &str| -> String {
+        let page: Value =
+            serde_json::from_str(select(&server, "targets?", selector).text()).unwrap();
+        let targets = page["targets"].as_array().expect(selector).iter();
+        targets.filter_map(|one| one["target"].as_str()).collect()
+    };
     for (selector, expected) in [
-        ("note=a b=c", "0"),
-        ("note=a b=d", ""),
-        ("note=~a b=.", "0"),
-        ("note!=a b=c,note!=", "8"),
-        ("dsn=a;b=c", "1"),
-        ("q='x'", "2"),
-        ("q=x", "3"),
-        ("{q='x'}", "3"),
-        ("sp= x", "4"),
-        ("sp=y ", "5"),
-        ("note=x, rack=r7", "8"),
-        ("size=~\".\"", "9"),
-        // Spaces and quotes are syntax here.
+        ("note='a b=c'", "0"),
+        ("note!='a b=c',note!=", "8"),
+        ("dsn='a;b=c'", "1"),
+        (r#"q="'x'""#, "2"),
+        ("q='x'", "3"),
+        ("sp= x", ""),
+        ("sp=' x'", "4"),
+        ("sp='y '", "5"),
+        ("note=x, rack=r7", ""),
+        ("note='x, rack=r7'", "8"),
+        (r#"size='"7"'"#, "9"),
         ("rack='r7'", "6"),
         ("rack= r7, target=6", "6"),
         ("rack=~r7|r8, target=7", "7"),
         ("rack=~\"r6|r7|r8\"", "67"),
     ] {
-        let page: Value =
-            serde_json::from_str(select(&server, "targets?", selector).text()).unwrap();
-        let targets = page["targets"].as_array().expect(selector).iter();
-        let found: String = targets.filter_map(|one| one["target"].as_str()).collect();
-        assert_eq!(found, expected, "{selector}");
+        assert_eq!(find(selector), expected, "{selector}");
         if !expected.is_empty() {
             let window = begin_maintenance(&server, selector);
             let window: Value = serde_json::from_str(window.text()).unwrap();
             let first = window["first"].as_array().expect(selector).iter();
             let found: String = first.filter_map(|one| one["target"].as_str()).collect();
             assert_eq!(found, expected, "{selector}");
+            assert_eq!(find(window["hosts"].as_str().unwrap()), expected, "{window}");
         }
     }
-    for typo in ["rack!=r7 q=x", "rack=~r7|r8;target=7"] {
+    for typo in ["note=a b=c", "rack!=r7 q=x", "rack=~r7|r8;target=7"] {
         let answer = select(&server, "summary?", typo);
         assert!(answer.text().contains("put a comma before it"), "{typo}");
     }
