@@ -25,8 +25,6 @@ pub(crate) enum ArchiveError {
     Refused(String),
     #[error("the database is being restored; the archive continues when that has finished")]
     Restoring,
-    #[error("archive.url: {0}")]
-    Url(#[from] UrlError),
     #[error("cannot resolve {0}: {1}; check archive.url")]
     Lookup(String, io::Error),
     #[error("the clocks of this monitor and the database differ by {}; set them by NTP", show(*.0))]
@@ -99,8 +97,6 @@ fn describe(error: &tokio_postgres::Error) -> String {
 }
 
 pub(crate) const EXPECTED_URL: &str = "expected postgres://USER@HOST:PORT/DATABASE";
-
-pub(crate) const CHANNEL_BINDING: &str = "channel_binding=require";
 
 /// What is wrong with a URL. No message repeats the URL, since it may contain a password.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]

@@ -10,7 +10,6 @@ mod api;
 mod archiver;
 mod board;
 mod claim;
-mod compat;
 mod config;
 mod database;
 mod error;

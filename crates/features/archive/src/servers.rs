@@ -13,7 +13,7 @@ use tokio_postgres::{
 };
 
 use crate::{
-    error::{ArchiveError, CHANNEL_BINDING, UrlError},
+    error::{ArchiveError, UrlError},
     tls::{Encrypted, Tls},
 };
 
@@ -26,8 +26,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct Servers {
     /// What all servers have in common. It has no host, address or port.
     pub options: Config,
-    /// With an error, each connection fails.
-    list: Result<Vec<Server>, UrlError>,
+    list: Vec<Server>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -114,19 +113,6 @@ impl Server {
 
 impl Servers {
     pub fn parse(url: &str, has_tls_config: bool) -> Result<Self, UrlError> {
-        match Self::parse_strictly(url, has_tls_config) {
-            Err(error) if error.stops_only_the_archive() => {
-                tracing::warn!("archive.url: {error}; until then nothing is archived");
-                Ok(Self {
-                    options: Config::new().ssl_mode(SslMode::Disable).clone(),
-                    list: Err(error),
-                })
-            }
-            result => result,
-        }
-    }
-
-    fn parse_strictly(url: &str, has_tls_config: bool) -> Result<Self, UrlError> {
         if !url.starts_with("postgres://") && !url.starts_with("postgresql://") {
             return Err(UrlError::Syntax(String::new()));
         }
@@ -146,7 +132,7 @@ impl Servers {
             options.channel_binding(ChannelBinding::Disable);
         }
         let needs_tls = match options.get_channel_binding() {
-            ChannelBinding::Require => Some(CHANNEL_BINDING),
+            ChannelBinding::Require => Some("channel_binding=require"),
             _ => has_tls_config.then_some("tls_config"),
         };
         let mode = match (options.get_ssl_mode(), needs_tls) {
@@ -163,7 +149,7 @@ impl Servers {
         if options.get_connect_timeout().is_none() {
             options.connect_timeout(CONNECT_TIMEOUT);
         }
-        Ok(Self { options, list: Ok(list) })
+        Ok(Self { options, list })
     }
 
     /// Connects to the first server that works. The caller limits the time of the last one.
@@ -173,7 +159,7 @@ impl Servers {
     ) -> Result<(Client, Connection<Socket, Encrypted>), ArchiveError> {
         let turn = *self.options.get_connect_timeout().unwrap_or(&CONNECT_TIMEOUT);
         let limit = |is_last| if is_last { Duration::MAX } else { turn };
-        let mut list = self.list?;
+        let mut list = self.list;
         let count = list.len();
         if self.options.get_load_balance_hosts() == LoadBalanceHosts::Random {
             list.rotate_left(clock::unix_millis() as usize % count);
@@ -204,14 +190,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn contradiction_is_kept_for_the_connection_and_does_not_stop_the_monitor() {
+    fn contradiction_is_refused() {
         for (url, said) in [
             ("db?port=1,2", "number of ports"),
             ("a,b?hostaddr=::1", "number of addresses"),
             ("db?sslmode=disable&channel_binding=require", "contradicts channel_binding"),
         ] {
-            let servers = Servers::parse(&format!("postgres://hp@{url}"), false).unwrap();
-            let error = ArchiveError::from(servers.list.unwrap_err()).to_string();
+            let error = Servers::parse(&format!("postgres://hp@{url}"), false).unwrap_err();
+            let error = error.to_string();
             assert!(error.contains(said), "{error}");
         }
     }
@@ -229,7 +215,7 @@ mod tests {
         ] {
             let Servers { options, list } =
                 Servers::parse(&format!("postgres://{url}"), false).unwrap();
-            let ports: Vec<_> = list.unwrap().iter().map(|server| server.port).collect();
+            let ports: Vec<_> = list.iter().map(|server| server.port).collect();
             assert_eq!(ports, expected, "{url}");
             assert_eq!((options.get_user(), options.get_dbname()), (Some("hp"), Some("db")));
             assert!(options.get_hosts().is_empty() && options.get_ports().is_empty());

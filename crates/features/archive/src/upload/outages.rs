@@ -202,7 +202,7 @@ async fn write(
     let overview = live.overview();
     for ((id, host), mut stored) in hosts.iter().zip(stored) {
         let index = overview.fleet.find(id);
-        // This monitor may never have watched the host, if clusters shared a name: see `compat`.
+        // This monitor may never have watched the host, because clusters could once share a name.
         if index.is_none() && host.outages.is_empty() {
             stored.retain(|outage| outage.ended.is_none());
         }
