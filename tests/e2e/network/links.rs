@@ -67,6 +67,44 @@ fn second_uplink_stays_watched_when_the_first_loses_its_carrier() {
 }
 
 #[test]
+fn bridge_hides_the_hosts_behind_its_failed_uplink_but_no_guest() {
+    require_root!();
+    let net = Net::new();
+    let monitor = &net.monitor;
+    let guests = ["198.18.0.11", "198.18.0.12", "198.18.0.13"];
+    monitor.ip(&format!("addr flush dev {WIRE}"));
+    monitor.ip("link add br0 up type bridge");
+    monitor.ip(&format!("link set {WIRE} master br0"));
+    monitor.ip("addr add 198.18.0.1/24 dev br0");
+    monitor.ip("route add 198.19.0.0/16 via 198.18.0.2");
+    let machines = [0, 1, 2].map(|number| {
+        let machine = monitor.attach(&format!("guest{number}"));
+        monitor.ip(&format!("link set guest{number} master br0"));
+        machine.ip(&format!("addr add {}/24 dev {WIRE}", guests[number]));
+        machine
+    });
+    let targets = [HOST, guests[0], guests[1], guests[2]];
+    let config = fleet(&targets).replace("late_after:", "probe: icmp, late_after:");
+    net.reject_pings(true);
+    let daemon = Daemon::run(monitor, &config);
+    for target in targets {
+        daemon.until_state(target, State::Up);
+    }
+    daemon.holds(HOST, State::Up, 40);
+
+    machines[0].ip(&format!("link set {WIRE} down"));
+    daemon.until_state(guests[0], State::Dead);
+    net.fleet.ip(&format!("link set {WIRE} down"));
+    daemon.until_state(HOST, State::Unknown);
+    daemon.holds(HOST, State::Unknown, 12);
+    machines[1].ip(&format!("link set {WIRE} down"));
+    daemon.until_state(guests[1], State::Dead);
+    net.fleet.ip(&format!("link set {WIRE} up"));
+    let scrape = daemon.until_state(HOST, State::Up);
+    assert_eq!(scrape.changes_to("dead"), 2, "{}", daemon.log());
+}
+
+#[test]
 fn interface_that_is_recreated_three_times_kills_no_service() {
     require_root!();
     let net = Net::new();

@@ -8,6 +8,7 @@
 //! the monitor's own links are not noticed. If netlink fails or overflows, everything is read
 //! again.
 
+mod bridge;
 mod carrier;
 mod diversions;
 mod dump;
@@ -29,6 +30,7 @@ use heartprobe_values::egress::Egress;
 use probe_common::index::InterfaceIndex;
 
 pub use self::{
+    bridge::{PortNeighbours, Uplinks},
     carrier::{carriers, read_links},
     diversions::{Diversions, Region},
     follow::{NetworkFollower, SimulatedNetlink, follow},
@@ -105,6 +107,18 @@ impl Network {
         served.sort_unstable();
         served.dedup();
         served
+    }
+
+    /// Returns the link under the name whose counters show its drops. A bridge does not count the
+    /// drops of its NIC.
+    pub fn drop_counter(&self, link: &Link) -> Link {
+        if link.is_bridge
+            && let links = self.links.iter().collect::<Vec<_>>()
+            && let [nic] = Uplinks::default().of(link, &links)[..]
+        {
+            return Link { name: nic.name.clone(), ..link.clone() };
+        }
+        link.clone()
     }
 
     /// Returns how frames leave by an interface, if it is an Ethernet or a VLAN on one.

@@ -25,6 +25,7 @@ mod restart_settings;
 mod route;
 mod scale;
 mod sources;
+mod uplinks;
 
 use std::{
     path::{Path, PathBuf},

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use heartprobe_fleet::{Class, Fleet};
 use heartprobe_metrics::Receive;
-use heartprobe_net::network::{Conntrack, FrameLosses, Link, Network, VethFacts, carriers};
+use heartprobe_net::network::{
+    Conntrack, FrameLosses, Link, Network, Uplinks, VethFacts, carriers,
+};
 use heartprobe_os::clock;
 use heartprobe_pipeline::Monitor;
 use heartprobe_rows::outages::Interface;
@@ -19,6 +21,7 @@ use super::{
     interfaces::Interfaces,
     link_check::LinkCheck,
     load::FleetLoad,
+    uplinks,
 };
 
 /// How the fleet uses this machine's network.
@@ -45,6 +48,7 @@ pub(super) struct Router {
     pub(super) hops_due: bool,
     /// The type of service or traffic class of pings.
     pub(super) traffic_class: u8,
+    uplinks: watch::Receiver<Uplinks>,
     usage: Usage,
 }
 
@@ -55,7 +59,16 @@ impl Router {
         hops: HopFinder,
         traffic_class: u8,
     ) -> Self {
-        Self { network, interfaces, hops, hops_due: false, traffic_class, usage: Usage::default() }
+        let uplinks = uplinks::follow(network.clone());
+        Self {
+            network,
+            interfaces,
+            uplinks,
+            hops,
+            hops_due: false,
+            traffic_class,
+            usage: Usage::default(),
+        }
     }
 
     /// Starts to find the next hops of a fleet.
@@ -137,14 +150,14 @@ impl Router {
     pub(super) fn poll_frame_losses(&mut self, monitor: &mut Monitor) {
         let network = self.network.borrow().clone();
         for (link, veth) in self.nics(monitor, &network) {
-            if let Some(loss) = self.usage.frame_losses.poll(link, veth) {
+            if let Some(loss) = self.usage.frame_losses.poll(&link, veth) {
                 monitor.lose_frames(loss);
             }
         }
     }
 
     /// Returns the interfaces in use that can lose frames.
-    fn nics<'a>(&self, monitor: &Monitor, network: &'a Network) -> Vec<(&'a Link, VethFacts)> {
+    fn nics(&self, monitor: &Monitor, network: &Network) -> Vec<(Link, VethFacts)> {
         let facts = |link: &Link| VethFacts {
             has_ring: network.veths_with_gro.contains(&link.index)
                 || receiver(monitor, link) == Receive::XdpNative,
@@ -156,7 +169,7 @@ impl Router {
         let veth = |link: &Link| {
             if link.is_veth { facts(link) } else { VethFacts::default() }
         };
-        links.map(|link| (link, veth(link))).collect()
+        links.map(|link| (network.drop_counter(link), veth(link))).collect()
     }
 
     /// Tells the log and `status` about interfaces whose missed pings are often excused.
@@ -183,12 +196,12 @@ impl Router {
     /// Tells the probers which interfaces work, and at which of them eBPF receives.
     fn update_interfaces(&mut self, monitor: &mut Monitor, network: &Network) {
         let mut lossy = self.nics(monitor, network);
-        lossy.retain(|&(link, veth)| self.usage.frame_losses.is_lossy(link, veth));
+        lossy.retain(|(link, veth)| self.usage.frame_losses.is_lossy(link, *veth));
         let newest = network.links.iter().map(|link| {
             let mut unreported = self.usage.unreported.iter();
             unreported.find(|newer| newer.index == link.index).unwrap_or(link)
         });
-        let carriers = carriers(&newest.collect::<Vec<_>>());
+        let carriers = carriers(&newest.collect::<Vec<_>>(), &self.uplinks.borrow());
         let used = self.usage.interfaces.concat();
         let describe = |(link, (works, carrier_changes)): (&Link, _)| {
             let exit = network.exit(link.index);

@@ -2,12 +2,19 @@
 
 use std::{collections::HashMap, io};
 
+use probe_common::index::InterfaceIndex;
 use rtnetlink::{packet_core::Parseable as _, packet_route::link::LinkMessage};
 
-use super::{Link, dump::dump};
+use super::{Link, Uplinks, dump::dump};
 
 /// Bytes of `struct ifinfomsg`.
 const LINK_HEADER: usize = 16;
+
+/// The kernel stacks links at most this deep. Links from two readings could form a circle.
+const MAX_NESTING: u8 = 8;
+
+/// For each link, the links of which it needs one.
+type LowerLinks<'a> = HashMap<InterfaceIndex, Vec<&'a Link>>;
 
 /// Reads all links. Blocks while another process holds the lock of the network configuration.
 ///
@@ -24,29 +31,51 @@ pub fn read_links() -> io::Result<Vec<Link>> {
     Ok(links)
 }
 
-/// Returns for each link whether it works, and how often its carrier has changed. VLANs, bonds and bridges notice a failure of their
-/// lower links late, so the lower links are checked too.
-pub fn carriers(links: &[&Link]) -> Vec<(bool, u32)> {
+/// Returns for each link whether it works, and how often its carrier has changed. The links below
+/// it count too: a VLAN or a bond notices their failure late, and a bridge with guests never.
+pub fn carriers(links: &[&Link], uplinks: &Uplinks) -> Vec<(bool, u32)> {
     let by_index: HashMap<_, _> = links.iter().map(|&link| (link.index, link)).collect();
-    let mut any_member_works = HashMap::new();
-    for link in links {
+    let mut lower = LowerLinks::new();
+    for &link in links {
         if let Some(master) = link.master {
-            *any_member_works.entry(master).or_default() |= link.works;
+            lower.entry(master).or_default().push(link);
         }
     }
-    let works = |link: &Link| link.works && any_member_works.get(&link.index) != Some(&false);
-    let carrier = |&link: &&Link| {
-        let parent = link.vlan.and_then(|vlan| by_index.get(&vlan.parent?).copied());
-        let changes = parent.map_or(0, |parent| parent.carrier_changes);
-        (works(link) && parent.is_none_or(works), link.carrier_changes.wrapping_add(changes))
+    for &link in links {
+        let needed = match link.vlan {
+            Some(vlan) => vlan.parent.and_then(|parent| by_index.get(&parent)).map(|&of| vec![of]),
+            None => link.is_bridge.then(|| uplinks.of(link, links)),
+        };
+        if let Some(needed) = needed.filter(|needed| !needed.is_empty()) {
+            lower.insert(link.index, needed);
+        }
+    }
+    links.iter().map(|link| carrier(link, &lower, MAX_NESTING)).collect()
+}
+
+fn carrier(link: &Link, lower: &LowerLinks<'_>, depth: u8) -> (bool, u32) {
+    let Some(below) = lower.get(&link.index) else {
+        return (link.works, link.carrier_changes);
     };
-    links.iter().map(carrier).collect()
+    if depth == 0 {
+        return (link.works, link.carrier_changes);
+    }
+    // Members replace each other, so the short outage of one is none of their master.
+    let has_spares = below.len() > 1 || link.vlan.is_none() && !link.is_bridge;
+    let mut any_works = false;
+    let mut changes = link.carrier_changes;
+    for member in below {
+        let (works, member_changes) = carrier(member, lower, depth - 1);
+        any_works |= works;
+        if !has_spares {
+            changes = changes.wrapping_add(member_changes);
+        }
+    }
+    (link.works && any_works, changes)
 }
 
 #[cfg(test)]
 mod tests {
-    use probe_common::index::InterfaceIndex;
-
     use super::*;
     use crate::network::link::Vlan;
 
@@ -61,12 +90,37 @@ mod tests {
         let parent = Some(InterfaceIndex(4));
         links[3].vlan = Some(Vlan { parent, tag: 7 });
         let working = |links: &[Link; 4]| -> Vec<bool> {
-            carriers(&links.each_ref()).iter().map(|carrier| carrier.0).collect()
+            let carriers = carriers(&links.each_ref(), &Uplinks::default());
+            carriers.iter().map(|carrier| carrier.0).collect()
         };
         links[0].works = false;
         assert_eq!(working(&links), [false, true, true, true]);
         links[1].works = false;
         assert_eq!(working(&links), [false; 4]);
+    }
+
+    #[test]
+    fn vlan_on_a_bridge_is_down_with_the_uplink_but_not_with_a_guest() {
+        let link = |index, master: Option<u32>| Link {
+            index: InterfaceIndex(index),
+            master: master.map(InterfaceIndex),
+            ..Link::loopback()
+        };
+        // A NIC in a bond, which shares a bridge with a guest.
+        let mut links =
+            [link(2, Some(3)), link(3, Some(5)), link(4, Some(5)), link(5, None), link(6, None)];
+        links[2].is_tap = true;
+        links[3].is_bridge = true;
+        links[4].vlan = Some(Vlan { parent: Some(InterfaceIndex(5)), tag: 7 });
+        let vlan = |links: &[Link; 5]| carriers(&links.each_ref(), &Uplinks::default())[4];
+        links[2].works = false;
+        links[2].carrier_changes = 1;
+        assert_eq!(vlan(&links), (true, 0));
+        links[2].works = true;
+        links[1].carrier_changes = 2;
+        assert_eq!(vlan(&links), (true, 2));
+        links[0].works = false;
+        assert_eq!(vlan(&links), (false, 2));
     }
 
     #[test]

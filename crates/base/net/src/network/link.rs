@@ -4,8 +4,8 @@ use std::{fs, path::Path};
 
 use probe_common::index::InterfaceIndex;
 use rtnetlink::packet_route::link::{
-    InfoBridge, InfoData, InfoKind, InfoVlan, LinkAttribute, LinkFlags, LinkInfo, LinkLayerType,
-    LinkMessage, VlanProtocol,
+    BridgePortState, InfoBridge, InfoBridgePort, InfoData, InfoKind, InfoPortData, InfoVlan,
+    LinkAttribute, LinkFlags, LinkInfo, LinkLayerType, LinkMessage, VlanProtocol,
 };
 
 /// The index of the loopback interface, which is the same in every network namespace.
@@ -19,7 +19,7 @@ pub struct Link {
     pub index: InterfaceIndex,
     /// Its name, as `ip link` shows it.
     pub name: String,
-    /// Whether it is up and has a carrier.
+    /// Whether it is up and has a carrier. The port of a bridge must also forward frames.
     pub works: bool,
     /// How often its carrier has changed.
     pub carrier_changes: u32,
@@ -27,6 +27,10 @@ pub struct Link {
     pub loopback: bool,
     /// Whether it is one end of a veth pair.
     pub is_veth: bool,
+    /// Whether it is a tap, such as the port of a virtual machine.
+    pub is_tap: bool,
+    /// Whether it is a bridge.
+    pub is_bridge: bool,
     /// Whether it is a bridge with `vlan_filtering`.
     pub filters_vlans: bool,
     /// Its Ethernet address; `None`: it is no Ethernet interface.
@@ -70,6 +74,8 @@ impl Link {
             works: true,
             carrier_changes: 0,
             loopback: true,
+            is_tap: false,
+            is_bridge: false,
             is_veth: false,
             filters_vlans: false,
             ethernet: None,
@@ -104,6 +110,8 @@ impl Link {
             works: flags.contains(LinkFlags::Up | LinkFlags::Running | LinkFlags::LowerUp),
             carrier_changes: 0,
             loopback: flags.contains(LinkFlags::Loopback),
+            is_tap: false,
+            is_bridge: false,
             is_veth: false,
             filters_vlans: false,
             ethernet: None,
@@ -126,6 +134,9 @@ impl Link {
                 LinkAttribute::LinkNetNsId(_) => is_elsewhere = true,
                 LinkAttribute::LinkInfo(infos) => {
                     link.is_veth = infos.contains(&LinkInfo::Kind(InfoKind::Veth));
+                    link.is_tap = infos.contains(&LinkInfo::Kind(InfoKind::Tun));
+                    link.is_bridge = infos.contains(&LinkInfo::Kind(InfoKind::Bridge));
+                    link.works &= !infos.iter().any(is_blocked_port);
                     link.filters_vlans = infos.iter().any(filters_vlans);
                     link.vlan = vlan(&infos);
                 }
@@ -155,6 +166,16 @@ pub(super) fn xdp_cpu_limit(folder: &Path) -> Option<u32> {
 
 fn filters_vlans(info: &LinkInfo) -> bool {
     matches!(info, LinkInfo::Data(InfoData::Bridge(data)) if data.contains(&InfoBridge::VlanFiltering(true)))
+}
+
+/// Returns whether a bridge does not forward by this port. STP waits 30 s after a carrier returns.
+fn is_blocked_port(info: &LinkInfo) -> bool {
+    let LinkInfo::PortData(InfoPortData::BridgePort(data)) = info else {
+        return false;
+    };
+    data.iter().any(|attribute| {
+        matches!(attribute, InfoBridgePort::State(state) if *state != BridgePortState::Forwarding)
+    })
 }
 
 /// Returns the VLAN settings of an interface. Only IEEE 802.1Q VLANs get a parent, whose index the caller fills in.

@@ -105,6 +105,14 @@ impl Routes {
         &self.paths[number as usize]
     }
 
+    /// Returns the distinct gateways of all routes.
+    pub fn gateways(&self) -> Vec<IpAddr> {
+        let mut gateways: Vec<_> = self.paths.iter().filter_map(|path| path.gateway).collect();
+        gateways.sort_unstable();
+        gateways.dedup();
+        gateways
+    }
+
     /// Returns this machine's addresses, and the prefixes with a route of the type `local`.
     pub fn local(&self) -> impl Iterator<Item = IpNet> {
         self.local.iter().copied()

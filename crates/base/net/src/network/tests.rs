@@ -151,3 +151,13 @@ fn mlx5_sends_only_from_as_many_cpus_as_it_has_channels() {
     };
     assert_eq!((limit("mlx5_core"), limit("ixgbe")), (Some(2), None));
 }
+
+#[test]
+fn drops_of_a_bridge_are_counted_by_its_nic() {
+    let mut network = testing::network(&[]);
+    let bridge = network.links[2].index;
+    network.links[2].is_bridge = true;
+    network.links[1].master = Some(bridge);
+    let counter = network.drop_counter(&network.links[2]);
+    assert_eq!((counter.index, &*counter.name), (bridge, "if2"));
+}

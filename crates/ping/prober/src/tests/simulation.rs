@@ -445,6 +445,8 @@ impl<'a> World<'a> {
         let interfaces = self.network.interfaces(now);
         let link = |interface: &Interface| Link {
             master: None,
+            is_tap: false,
+            is_bridge: false,
             index: interface.index,
             name: String::new(),
             works: interface.works,
