@@ -37,8 +37,8 @@ const ONE_OF: u64 = 20;
 /// would be a large fraction.
 const MIN_WINDOW: Duration = Duration::from_secs(1);
 
-/// The counters in which drivers report a full ring; ena and gve use only the last two. `rx_dropped` is left out, because it also
-/// counts frames of unknown protocols.
+/// The counters in which drivers report a full ring. Those of most cloud machines set none of them,
+/// see `docs/drivers.md`. `rx_dropped` is left out: it also counts frames of unknown protocols.
 const LOSS_COUNTERS: [&str; 3] = ["rx_missed_errors", "rx_over_errors", "rx_fifo_errors"];
 
 /// The capacity of a veth's ring. A veth reports only `rx_dropped`, which can mean a full ring only if at least this many frames
