@@ -105,6 +105,22 @@ fn bridge_hides_the_hosts_behind_its_failed_uplink_but_no_guest() {
 }
 
 #[test]
+fn unused_interface_whose_index_has_the_same_low_bits_hides_no_death() {
+    require_root!();
+    let net = Net::new();
+    let (host, daemon) = Host::watched(&net, HOST, &fleet(&[HOST]));
+    let wire = net.monitor.ip(&format!("-oneline link show dev {WIRE}"));
+    let index: u32 = wire.split_once(':').unwrap().0.parse().unwrap();
+    net.monitor.ip(&format!("link add idle0 index {} type bridge", index + 65_536));
+    daemon.holds(HOST, State::Up, 4);
+    net.monitor.ip("link del idle0");
+    daemon.holds(HOST, State::Up, 4);
+    host.now(silent());
+    let scrape = daemon.until_state(HOST, State::Dead);
+    assert_eq!(scrape.changes_to("unknown"), 0, "{}", daemon.log());
+}
+
+#[test]
 fn interface_that_is_recreated_three_times_kills_no_service() {
     require_root!();
     let net = Net::new();

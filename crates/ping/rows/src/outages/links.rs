@@ -3,7 +3,7 @@
 //! A removed interface counts as down until it has a successor: an interface of the same name, or a
 //! newer one that the host is routed through.
 
-use std::{sync::Arc, time::Duration};
+use std::{cmp::Reverse, sync::Arc, time::Duration};
 
 use heartprobe_time::{Moment, nanos};
 use probe_common::index::InterfaceIndex;
@@ -80,8 +80,8 @@ impl TrackedLink {
         (!self.interface.is_lossy).then_some(self.drained)
     }
 
-    /// Returns whether it has this index, of which a receiver may have kept only the low 16 bits.
-    fn has_index(&self, index: InterfaceIndex) -> bool {
+    /// Returns whether it may have this index, of which a receiver keeps only the low 16 bits.
+    fn may_have_index(&self, index: InterfaceIndex) -> bool {
         let own = self.interface.index.0;
         index.is_known() && [own, own & 0xffff].contains(&index.0)
     }
@@ -173,7 +173,7 @@ impl Links {
 
     /// Treats a failed interface like one with targets, because messages depend on it.
     pub(super) fn keep(&mut self, index: InterfaceIndex) {
-        for link in self.links.iter_mut().filter(|link| link.has_index(index)) {
+        for link in self.links.iter_mut().filter(|link| link.interface.index == index) {
             link.interface.has_targets = true;
             self.have_failed = true;
         }
@@ -181,6 +181,17 @@ impl Links {
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &TrackedLink> {
         self.links.iter()
+    }
+
+    /// Returns the whole index of the likeliest interface. On a machine that starts containers, an
+    /// unused interface sooner or later shares its low bits with one in use.
+    fn whole_index(&self, index: InterfaceIndex) -> Option<InterfaceIndex> {
+        let matching = self.links.iter().filter(|link| link.may_have_index(index));
+        let likeliest = matching.max_by_key(|link| {
+            let is_exact = link.interface.index == index;
+            (link.interface.has_targets, is_exact, link.exists, Reverse(link.added))
+        });
+        likeliest.map(|link| link.interface.index)
     }
 
     /// Returns the links that an index stands for now, for a host that was last `heard` then and is
@@ -194,11 +205,13 @@ impl Links {
         let successor = move |old: &TrackedLink| {
             let mut links = self.links.iter();
             let namesake = links.clone().rfind(|new| new.interface.name == old.interface.name);
-            let replacement =
-                links.find(|new| new.exists && new.has_index(outgoing) && new.added >= old.changed);
+            let replacement = links.find(|new| {
+                new.exists && new.interface.index == outgoing && new.added >= old.changed
+            });
             namesake.filter(|new| new.exists).or(replacement).or(namesake)
         };
-        let matching = self.links.iter().filter(move |link| link.has_index(index));
+        let index = self.whole_index(index);
+        let matching = self.links.iter().filter(move |link| Some(link.interface.index) == index);
         let is_reused = matching.clone().any(|link| link.exists);
         matching.filter_map(move |link| match link.exists {
             true => Some(link),

@@ -179,6 +179,22 @@ fn index_that_another_interface_has_taken_still_stands_for_the_removed_one() {
 }
 
 #[test]
+fn unused_interface_with_the_same_low_bits_excuses_nothing() {
+    for (used, idle) in [(2, 65_538), (65_538, 2), (65_538, 131_074)] {
+        let uplink = |works| Interface { has_targets: true, ..interface(used, works) };
+        let mut outages = outages(&[uplink(true)]);
+        for (interfaces, second) in
+            [(vec![uplink(true), interface(idle, false)], 5), (vec![uplink(true)], 10)]
+        {
+            outages.set_interfaces(&interfaces, at(second));
+            assert_eq!(outages.excuse(&path(used, 2), PORT, at(second + 1)), None, "{used}");
+        }
+        outages.set_interfaces(&[uplink(false)], at(15));
+        assert!(outages.may_have_lost(path(0, 2), PORT, at(16)), "{used}");
+    }
+}
+
+#[test]
 fn full_buffer_excuses_only_its_port() {
     let by_xdp = Interface { has_xdp: true, ..interface(4, true) };
     let mut outages = outages(&[interface(3, true), by_xdp]);
