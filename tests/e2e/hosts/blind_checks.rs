@@ -263,6 +263,35 @@ fn trial_warns_of_another_user_and_of_a_unit_without_a_process() {
 }
 
 #[test]
+fn stopped_unit_stays_stopped_unless_the_agents_own_restart_left_it_so() {
+    require_root!();
+    let host = Host::new();
+    let files = host.files.path().display();
+    // A restart stops the unit, and then fails with a dependency.
+    let systemctl = format!(
+        "#!/bin/sh
+case \"$*\" in
+  *is-active*) exit 3 ;;
+  *show*) echo LoadState=loaded; cat {files}/state ;;
+  *restart*) echo ActiveState=inactive >{files}/state; exit 1 ;;
+esac"
+    );
+    host.write("systemctl", &systemctl, 0o755);
+    host.write("state", "ActiveState=inactive\nResult=success\n", 0o666);
+    let services = "  - {name: app, check: {systemd: app}, interval: 100ms, \
+                    on_failure: {restart: app, failures: 1, wait: 1s}}\n";
+    let agent = host.start_with(heartprobe_as_nobody(), services, &[]);
+    let restarts = || agent.stderr().matches("restarting app").count();
+    let is_failure = |beat: &Message| beat.sent == identity("app") && beat.reports_failure();
+    host.monitor.until("the failure", is_failure);
+    until_logged(&agent, "app is not restarted, because its unit was stopped cleanly");
+    assert!(!eventually(Duration::from_secs(2), || restarts() > 0), "{}", agent.stderr());
+
+    host.write("state", "ActiveState=failed\nResult=signal\n", 0o666);
+    assert!(eventually(RUN, || restarts() == 3), "{}", agent.stderr());
+}
+
+#[test]
 fn trial_and_log_say_why_a_unit_cannot_be_restarted() {
     require_root!();
     let host = Host::new();

@@ -289,8 +289,9 @@ impl Agent {
         };
         let now = Instant::now();
         let memory = status::available_memory(self.host_health.health);
+        service.set_stopped(report.is_stopped);
         let is_beat_due = service.record_check(&report.result, memory, now, &self.metrics);
-        if !report.is_repeat
+        if report.counts
             && !self.restarts.cover(service)
             && let Some(restart) = service.due_restart(memory, now)
         {

@@ -75,6 +75,17 @@ pub struct ServiceConfig {
     pub on_failure: Option<RestartConfig>,
 }
 
+impl ServiceConfig {
+    /// Returns the unit of a service with `on_failure`, if the restart or the check names one.
+    pub fn restarted_unit(&self) -> Option<&str> {
+        match (&self.on_failure.as_ref()?.unit, &self.check) {
+            (Some(unit), _) => Some(unit),
+            (None, Check::Systemd(check)) => Some(&check.unit),
+            (None, _) => None,
+        }
+    }
+}
+
 keys!(
     TopKeys: keys, host, reflect, socket, monitors, ack, beat_interval, session_timeout,
     restart_time, report, output, services

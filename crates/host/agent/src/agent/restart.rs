@@ -57,6 +57,8 @@ pub enum RestartObstacle {
     Exhausted(Instant),
     /// The host is short of memory, or it is not known whether it is.
     ShortOfMemory,
+    /// Its unit was stopped cleanly.
+    Stopped,
 }
 
 /// The restarts of a service.
@@ -72,6 +74,11 @@ pub struct RestartHistory {
     restarts: VecDeque<Instant>,
     /// The obstacle that was logged last, until there is another restart.
     logged: Option<RestartObstacle>,
+    /// Whether its unit looked cleanly stopped at the last check.
+    is_stopped: bool,
+    /// Whether the last restart has failed, and the unit has looked stopped since. A start whose
+    /// dependency fails leaves a unit so.
+    is_left_stopped: bool,
 }
 
 impl RestartHistory {
@@ -80,6 +87,25 @@ impl RestartHistory {
         self.failed = 0;
         self.in_vain = 0;
         self.ended = None;
+        self.is_left_stopped = false;
+    }
+
+    /// Notes whether its unit looks cleanly stopped.
+    pub fn set_stopped(&mut self, is_stopped: bool) {
+        self.is_stopped = is_stopped;
+        self.is_left_stopped &= is_stopped;
+        if !is_stopped {
+            self.logged.take_if(|logged| *logged == RestartObstacle::Stopped);
+        }
+    }
+
+    /// Notes that the command of a restart has failed.
+    pub fn note_failed_restart(&mut self) {
+        self.is_left_stopped = true;
+    }
+
+    const fn was_stopped_on_purpose(&self) -> bool {
+        self.is_stopped && !self.is_left_stopped
     }
 
     /// Returns whether the latest restart follows one that has not helped.
@@ -91,6 +117,7 @@ impl RestartHistory {
     /// count against `per_hour`, or deploys would use up the restarts.
     pub fn begin(&mut self, now: Instant) {
         self.restarts.push_back(now);
+        self.is_left_stopped = false;
     }
 
     /// Notes that a restart has ended, with or without success.
@@ -100,6 +127,11 @@ impl RestartHistory {
 
     /// Records a failed check at `now`, and returns what to do. `memory` is the host's available memory in percent.
     pub fn fail(&mut self, limits: RestartLimits, memory: Option<u8>, now: Instant) -> RestartStep {
+        if self.was_stopped_on_purpose() {
+            // Its next start gets as much time as after a check that has passed.
+            self.pass();
+            return self.refuse(RestartObstacle::Stopped);
+        }
         self.failed = self.failed.saturating_add(1);
         if self.failed < limits.failures {
             return RestartStep::Wait;
@@ -109,15 +141,19 @@ impl RestartHistory {
             return RestartStep::Wait;
         }
         if let Some(obstacle) = self.obstacle(limits, memory, now) {
-            return if self.logged.replace(obstacle) == Some(obstacle) {
-                RestartStep::Wait
-            } else {
-                RestartStep::Refuse(obstacle)
-            };
+            return self.refuse(obstacle);
         }
         self.logged = None;
         self.in_vain += 1;
         RestartStep::Restart
+    }
+
+    fn refuse(&mut self, obstacle: RestartObstacle) -> RestartStep {
+        if self.logged.replace(obstacle) == Some(obstacle) {
+            RestartStep::Wait
+        } else {
+            RestartStep::Refuse(obstacle)
+        }
     }
 
     /// Returns what prevents a restart at `now`. `memory` is the host's available memory in percent.
@@ -127,6 +163,9 @@ impl RestartHistory {
         memory: Option<u8>,
         now: Instant,
     ) -> Option<RestartObstacle> {
+        if self.was_stopped_on_purpose() {
+            return Some(RestartObstacle::Stopped);
+        }
         let exhausted = self.exhausted_until(limits, now);
         let needed = limits.min_available_memory;
         let is_short = needed > 0 && memory.is_none_or(|available| available < needed);
@@ -228,6 +267,20 @@ mod tests {
             history.pass();
             now += Duration::from_mins(1);
         }
+    }
+
+    #[test]
+    fn start_after_a_stop_gets_all_its_failed_checks() {
+        let now = Instant::now();
+        let mut history = RestartHistory::default();
+        let steps = [false, false, true, true, true, false, false, false].map(|is_stopped| {
+            history.set_stopped(is_stopped);
+            history.fail(LIMITS, Some(10), now)
+        });
+        let mut expected = [RestartStep::Wait; 8];
+        expected[2] = RestartStep::Refuse(RestartObstacle::Stopped);
+        expected[7] = RestartStep::Restart;
+        assert_eq!(steps, expected);
     }
 
     #[test]

@@ -11,7 +11,10 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-use crate::{checks::CheckResult, config::ServiceConfig};
+use crate::{
+    checks::{self, CheckResult, Failure},
+    config::ServiceConfig,
+};
 
 /// How often a failed check is repeated.
 const REPEATS: u32 = 2;
@@ -22,8 +25,10 @@ pub struct CheckReport {
     /// The index of its service.
     pub service: usize,
     pub result: CheckResult,
-    /// Whether it repeats a failed check ahead of the schedule.
-    pub is_repeat: bool,
+    /// Whether it counts towards a restart. A repeat ahead of the schedule does not.
+    pub counts: bool,
+    /// Whether the unit that `on_failure` would restart was stopped cleanly.
+    pub is_stopped: bool,
 }
 
 /// The times of one service's checks. It has no clock.
@@ -75,12 +80,27 @@ pub async fn run(
     reports: mpsc::Sender<CheckReport>,
 ) {
     let mut schedule = Schedule::new(wanted.interval, wanted.timeout, Instant::now());
+    let mut was_broken = false;
+    let mut is_stopped = false;
     loop {
         let (due, is_repeat) = schedule.next(Instant::now());
         sleep_until(due).await;
         let result = wanted.check.examine(wanted.timeout).await;
         schedule.record(result.outcome.is_ok(), *slack.borrow(), Instant::now());
-        let report = CheckReport { service, result, is_repeat };
+        let is_broken = matches!(result.outcome, Err(Failure::Broken(_)));
+        if is_broken && let Some(unit) = wanted.restarted_unit() {
+            // A drain must not wait for systemd.
+            if wanted.reports_at_once && !was_broken {
+                let result = result.clone();
+                let early = CheckReport { service, result, counts: false, is_stopped };
+                // The second report notices that there is no receiver.
+                let _ = reports.send(early).await;
+            }
+            is_stopped = checks::is_stopped(unit).await.unwrap_or(is_stopped);
+        }
+        is_stopped &= result.outcome.is_err();
+        was_broken = is_broken;
+        let report = CheckReport { service, result, counts: !is_repeat, is_stopped };
         if reports.send(report).await.is_err() {
             return;
         }

@@ -287,9 +287,19 @@ impl ServiceWatch {
     }
 
     /// Notes that its restart has ended.
-    pub fn end_restart(&mut self, now: Instant) {
+    pub fn end_restart(&mut self, has_failed: bool, now: Instant) {
         if let Some(watched) = &mut self.watched {
             watched.restarts.end(now);
+            if has_failed {
+                watched.restarts.note_failed_restart();
+            }
+        }
+    }
+
+    /// Notes whether its unit was stopped cleanly. Call this before [`Self::record_check`].
+    pub fn set_stopped(&mut self, is_stopped: bool) {
+        if let Some(watched) = &mut self.watched {
+            watched.restarts.set_stopped(is_stopped);
         }
     }
 
@@ -316,6 +326,12 @@ impl ServiceWatch {
                 tracing::error!(
                     service = %name,
                     "{name} is not restarted: {available} of the memory is available, and min_available_memory is {needed}%"
+                );
+            }
+            RestartStep::Refuse(RestartObstacle::Stopped) => {
+                tracing::warn!(
+                    service = %name,
+                    "{name} is not restarted, because its unit was stopped cleanly"
                 );
             }
             RestartStep::Wait | RestartStep::Restart => {}

@@ -76,7 +76,7 @@ impl SimulatedService {
         if let Some(number) = self.restart.take() {
             let now = Instant::now();
             self.watch.notes.add_restart(number, RestartPhase::Succeeded, now);
-            self.watch.end_restart(now);
+            self.watch.end_restart(false, now);
         }
     }
 

@@ -56,6 +56,13 @@ const UNATTENDED_CRASH: Event = Event {
 };
 const HANG: Event = event("hang", "hang", 1, 0);
 const STOP: Event = event("systemctl stop", "stop", 1, 0);
+/// An agent leaves the unit stopped.
+const LASTING_STOP: Event = Event {
+    fault: Fault::UntilPaged { cause: "stop", repair: "start" },
+    restarts: 0,
+    pages: 1..=1,
+    ..STOP
+};
 const REEXEC: Event = event("daemon-reexec", "reexec", 0, 0);
 const SLOW_START: &str = "delay_start 40; crash";
 
@@ -90,9 +97,9 @@ pub const PLAYS: &[Play] = &[
     play(SetUp::RestartedDatabase, &[HANG]),
     play(SetUp::ShopBySsh, &[HANG]),
     play(SetUp::ShopByAgent, &[HANG]),
-    play(SetUp::RestartedDatabase, &[STOP]),
+    play(SetUp::RestartedDatabase, &[LASTING_STOP]),
     play(SetUp::ShopBySsh, &[STOP]),
-    play(SetUp::ShopByAgent, &[STOP]),
+    play(SetUp::ShopByAgent, &[LASTING_STOP]),
     play(SetUp::RestartedDatabase, &[event("crash", "crash", 1, 0)]),
     play(SetUp::DatabaseByDefaults, &[close_call("start of 40 s", SLOW_START)]),
 ];

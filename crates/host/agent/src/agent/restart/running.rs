@@ -52,14 +52,16 @@ impl RestartNews {
     pub fn apply(&self, services: &mut [ServiceWatch], now: Instant) {
         let Self { restart, phase } = self;
         for service in services {
-            if let Some(phase) = phase.filter(|_| service.name == restart.service) {
+            if service.name == restart.service
+                && let Some(phase) = *phase
+            {
                 service.notes.add_restart(restart.number, phase, now);
                 if phase == RestartPhase::Started {
                     service.begin_restart(now);
                 }
             }
             if *phase != Some(RestartPhase::Started) && restart.covers(service) {
-                service.end_restart(now);
+                service.end_restart(*phase == Some(RestartPhase::Failed), now);
             }
         }
     }
@@ -169,10 +171,10 @@ async fn run(
                 sleep(START_POLL).await;
             }
         };
-        // After a timeout, the checks decide again.
+        // After a timeout or a stop, the checks decide again.
         let _ = timeout(limit, started).await;
         let state = unit_property(unit, "ActiveState").await;
-        if !matches!(state.as_deref(), Some("failed" | "inactive")) {
+        if state.as_deref() != Some("failed") {
             return None;
         }
     }
