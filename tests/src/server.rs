@@ -37,6 +37,8 @@ pub enum Answer {
     /// Status 200.
     #[default]
     Good,
+    /// Status 200, after this time.
+    Slow(Duration),
     /// Another status.
     Status(u16),
     /// Nothing.
@@ -155,6 +157,10 @@ fn answer(
     };
     let status = match answer {
         Answer::Good => 200,
+        Answer::Slow(delay) => {
+            thread::sleep(delay);
+            200
+        }
         Answer::Status(status) => status,
         Answer::Hang => return stream.read(&mut buffer).map(drop),
         Answer::Endless => {

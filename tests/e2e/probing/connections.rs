@@ -1,6 +1,6 @@
 //! Hosts that are probed by TCP and HTTP.
 
-use std::{fs, process::Command, thread};
+use std::{fs, process::Command, thread, time::Duration};
 
 use heartprobe_tests::{
     cluster::{Cluster, configure, until_heard},
@@ -82,6 +82,19 @@ fn open_port_is_up_closed_port_a_zombie_and_silence_death() {
     daemon.reload(&fleet(&[]));
     let is_clean = || (sockets(&net.monitor) + sockets(&net.fleet) == 0).then_some(());
     poll(after(4), is_clean).expect("no socket is left");
+}
+
+#[test]
+fn server_that_takes_over_a_second_is_up_by_default() {
+    require_root!();
+    let net = Net::new();
+    let server = Server::start(&net.fleet, SERVER, None);
+    server.answer(Answer::Slow(Duration::from_millis(1_200)));
+    let config = format!("groups: [{{name: test, probe: http, targets: ['{SERVER}']}}]");
+    let daemon = Daemon::run(&net.monitor, &config);
+    let is_judged = |scrape: &heartprobe_tests::metrics::Scrape| scrape.changes() > 0;
+    let scrape = daemon.until("a verdict", Duration::from_mins(1), is_judged);
+    assert_eq!(scrape.state(SERVER), Some(State::Up), "{}", daemon.log());
 }
 
 #[test]

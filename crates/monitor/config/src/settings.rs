@@ -36,6 +36,9 @@ const LATE_TIMES: RangeInclusive<Duration> = Duration::from_micros(1)..=Probe::H
 const INCIDENT_DELAYS: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_hours(24);
 const MTUS: RangeInclusive<u32> = *mtu::SIZES.start() as u32..=*mtu::SIZES.end() as u32;
 
+/// The longest default timeout of `http` and `tls`. A server takes longer than a ping.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Where a value was set. Of two origins, the more specific one is greater.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Origin {
@@ -165,12 +168,14 @@ impl ProbeSettings {
     /// together are a problem of the more specific section.
     pub(super) fn effective(&self, problems: &Problems) -> (Class, Option<u16>) {
         let default = Class::default();
-        let timeout = self.timeout.or(default.timeout);
-        // Half the timeout where the default would be longer than it.
-        let late_after =
-            if timeout < default.late_after { timeout / 2 } else { default.late_after };
-        let policy = self.policy(default.policy);
         let probe = self.probe.or(default.probe);
+        let interval = self.interval.or(default.interval);
+        let is_request = probe.measures_server();
+        let timeout = if is_request { interval.min(REQUEST_TIMEOUT) } else { default.timeout };
+        let timeout = self.timeout.or(timeout);
+        let follows_timeout = is_request || timeout < default.late_after;
+        let late_after = if follows_timeout { timeout / 2 } else { default.late_after };
+        let policy = self.policy(default.policy);
         // Witnesses ping the target's reflector, which only this probe has.
         let witnesses = self.witnesses.or(Some(default.witnesses.into()));
         let witnesses = witnesses.filter(|_| probe == Probe::Heartprobe).unwrap_or(0) as u8;
@@ -183,7 +188,7 @@ impl ProbeSettings {
             probe,
             family: self.family(egress.source, problems),
             egress,
-            interval: self.interval.or(default.interval),
+            interval,
             timeout,
             late_after: self.late_after.or(late_after),
             policy,
@@ -207,7 +212,7 @@ impl ProbeSettings {
             incident_backoff: self.incident_backoff.or(match self.incident_after.value {
                 // A host that is told to page at once must not wait for its group.
                 Some(Duration::ZERO) => Duration::ZERO,
-                _ => (self.interval.or(default.interval) * 60).min(default.incident_backoff),
+                _ => (interval * 60).min(default.incident_backoff),
             }),
             ..default
         };

@@ -56,7 +56,8 @@ pub struct HostArgs {
     file: Option<PathBuf>,
 
     /// Time between two pings to a HOST, 10ms to 1h; it is also the timeout, up to 4s [default: 5s,
-    /// or 1s for up to 16 hosts on a terminal; with -c, 1s per 256 hosts, up to 5s; the timeout is then 1s]
+    /// or 1s for up to 16 hosts on a terminal; with -c, 1s per 256 hosts, up to 5s; the timeout is then 1s.
+    /// URLs get 5s on a terminal too, and the interval as their timeout]
     #[arg(short, long, value_name = "DURATION", conflicts_with = "config", value_parser = parse_interval)]
     interval: Option<Duration>,
 
@@ -240,19 +241,23 @@ impl HostArgs {
             (is_interactive && size <= MAX_FAST_HOSTS).then_some(Duration::from_secs(1))
         };
         let interval = self.interval.or(fast).unwrap_or(usual.interval);
-        let timeout = self.interval.unwrap_or(usual.timeout).min(MAX_TIMEOUT);
         let family = match self.flags.family() {
             Some(AddressFamily::Ipv4) => "ipv4",
             Some(_) => "ipv6",
             None => "any",
         };
-        json!({
+        let mut defaults = json!({
             "interval": duration::show(interval),
-            "timeout": duration::show(timeout),
-            "late_after": duration::show(usual.late_after.min(interval)),
             "address_family": family,
             "retries": self.count.is_none(),
-        })
+        });
+        if self.interval.is_some() {
+            defaults["timeout"] = json!(duration::show(interval.min(MAX_TIMEOUT)));
+        }
+        if interval < usual.late_after {
+            defaults["late_after"] = json!(duration::show(interval));
+        }
+        defaults
     }
 
     /// Writes the configuration. The first line is that of the key, and each host has a line.
@@ -270,7 +275,13 @@ impl HostArgs {
             [("hosts", self.probe(), &groups.hosts), ("urls", "http", &groups.urls)]
         {
             if !hosts.is_empty() {
-                writeln!(text, "- name: {name}\n  probe: {probe}\n  targets:")?;
+                // The interval limits the timeout, and a server can need more than a second.
+                let is_unhurried =
+                    probe == "http" && self.interval.is_none() && self.count.is_none();
+                let usual = duration::show(Class::default().interval);
+                let interval =
+                    if is_unhurried { format!("  interval: {usual}\n") } else { String::new() };
+                writeln!(text, "- name: {name}\n  probe: {probe}\n{interval}  targets:")?;
                 groups.names.write_targets(hosts, &mut text)?;
             }
         }
@@ -367,6 +378,8 @@ mod tests {
             ("-i 10ms 10.0.0.1", false, [10, 10]),
             ("-i 1h 10.0.0.1", true, [3_600_000, 4_000]),
             ("-i 2s a", true, [2_000, 2_000]),
+            ("http://a/", true, [5_000, 5_000]),
+            ("-i 2s http://a/", true, [2_000, 2_000]),
             ("--web.listen-address 127.0.0.1:9862 a", true, [5_000, 1_000]),
             ("--web.enable-lifecycle a", true, [5_000, 1_000]),
             ("--storage.path state a", true, [5_000, 1_000]),

@@ -32,6 +32,23 @@ fn interval_must_exceed_the_timeout() {
 }
 
 #[test]
+fn requests_get_the_interval_as_their_timeout() {
+    for (keys, expected) in [
+        ("probe: http", [5_000, 2_500]),
+        ("probe: tls, interval: 1m", [10_000, 5_000]),
+        ("probe: http, interval: 400ms", [400, 200]),
+        ("probe: http, timeout: 2s", [2_000, 1_000]),
+        ("probe: tls, late_after: 1s", [5_000, 1_000]),
+        ("probe: tcp", [1_000, 250]),
+    ] {
+        let text = format!("groups: [{{name: a, {keys}, port: 443, targets: [192.0.2.1]}}]");
+        let class = &read(&text).unwrap().classes[0];
+        let times = [class.timeout, class.late_after].map(|time| time.as_millis());
+        assert_eq!(times, expected, "{keys}");
+    }
+}
+
+#[test]
 fn late_after_follows_a_short_timeout_unless_set() {
     let config = read("groups: [{name: a, timeout: 100ms, targets: [192.0.2.1]}]").unwrap();
     assert_eq!(config.classes[0].late_after, Duration::from_millis(50));
