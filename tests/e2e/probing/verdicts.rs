@@ -35,6 +35,36 @@ fn answering_hosts_are_up_over_ipv4_and_ipv6() {
 }
 
 #[test]
+fn distant_host_is_up_and_one_that_becomes_slow_is_overloaded() {
+    require_root!();
+    let net = Net::new();
+    let [far, near, strict] = [HOST, "198.19.0.2", "198.19.0.3"];
+    let hosts = [far, near, strict].map(|host| Host::start(&net.fleet, host));
+    let delay = Duration::from_millis(400);
+    hosts[0].now(slow(delay));
+    hosts[2].now(slow(delay));
+    let config = format!(
+        "groups: [{{name: test, interval: 1s, confirm_interval: 500ms, \
+         targets: [{far}, {near}, {strict}], overrides: [{{match: {strict}, late_after: 250ms}}]}}]"
+    );
+    let daemon = Daemon::run(&net.monitor, &config);
+    let until = |daemon: &Daemon<'_>, states: [State; 3], pongs: u64| {
+        daemon.until(&format!("{states:?}"), Duration::from_secs(40), |scrape| {
+            [far, near, strict].map(|host| scrape.state(host)) == states.map(Some)
+                && scrape.pongs(near) >= Some(pongs)
+        })
+    };
+    let scrape = until(&daemon, [State::Up, State::Up, State::Overloaded], 14);
+    assert!(scrape.pings(far) < Some(20), "a usual delay needs no confirming pings");
+
+    hosts[1].now(slow(delay));
+    let slowed = [State::Up, State::Overloaded, State::Overloaded];
+    let pongs = until(&daemon, slowed, 0).pongs(near).unwrap();
+    let daemon = daemon.restart(rustix::process::Signal::TERM);
+    until(&daemon, slowed, pongs + 5);
+}
+
+#[test]
 fn every_pong_is_counted_once_and_timed() {
     require_root!();
     let net = Net::new();

@@ -173,6 +173,8 @@ pub struct Class {
     pub timeout: Duration,
     /// Pongs that arrive after this time are late.
     pub late_after: Duration,
+    /// Whether a host that is far away gets more time than `late_after`.
+    pub allows_for_distance: bool,
     /// How many pings in a row change a verdict.
     pub policy: Policy,
     /// Whether its targets are pinged. If not, only beats decide.
@@ -225,6 +227,7 @@ impl Default for Class {
             interval: Duration::from_secs(5),
             timeout: Duration::from_secs(1),
             late_after: Duration::from_millis(250),
+            allows_for_distance: true,
             policy: Policy::default(),
             pinged: true,
             services: Arc::default(),

@@ -191,6 +191,7 @@ impl ProbeSettings {
             interval,
             timeout,
             late_after: self.late_after.or(late_after),
+            allows_for_distance: self.late_after.value.is_none() && !is_request,
             policy,
             confirm_interval: self.confirm_interval.or(default.confirm_interval),
             witnesses,

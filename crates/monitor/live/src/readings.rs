@@ -380,6 +380,11 @@ impl<'a> TargetReading<'a> {
         self.class.pinged.then(|| states.scheduled_missed(self.index))
     }
 
+    /// Returns the round-trip time above which an answer is late.
+    pub fn late_after(&self) -> Duration {
+        self.observed().distances.late_after(self.index, self.class)
+    }
+
     /// Returns how many answers were late.
     pub fn late(&self) -> u32 {
         self.observed().target_states.late(self.index)

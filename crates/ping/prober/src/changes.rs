@@ -174,6 +174,7 @@ impl Prober {
                 self.ports.forget(target);
                 if self.was_own(target) {
                     self.context.observed.target_states.clear(target);
+                    self.context.observed.distances.clear(target);
                     self.context.observed.paths.clear(target);
                     self.context.observed.quality.clear(target);
                     self.context.observed.connections.clear(target);

@@ -78,6 +78,17 @@ impl Context {
         self.share.of == 1 || self.schedule.has(target)
     }
 
+    /// Returns the sequence number and the round-trip time (ns) of the answer to ping `seq`.
+    #[inline]
+    pub(crate) fn pong(&self, target: TargetIndex, row: &Row, seq: u32) -> (u32, u64) {
+        let newest = self.observed.pong(target);
+        if newest.0 == seq {
+            return newest;
+        }
+        // If the timeout is as long as the interval, the next ping may be answered already.
+        self.observed.target_states.previous_pong(target, row).unwrap_or(newest)
+    }
+
     /// Returns why this machine may have lost a ping or its pong.
     pub(crate) fn excuse(&self, row: &Row, flight: PingInFlight) -> Option<Excuse> {
         let is_ipv6 = row.address().is_some_and(|(ip, _)| ip.v4().is_none());

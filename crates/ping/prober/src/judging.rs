@@ -1,6 +1,7 @@
 //! Judges each ping once, at its timeout, by its row.
 
 mod connections;
+mod distance;
 mod figures;
 mod fitness;
 mod opinion;
@@ -76,6 +77,9 @@ impl Prober {
         let state = self.context.observed.target_states.get(flight.target);
         let is_as_before = match row.answer(flight.seq) {
             PingAnswer::Good => state.is_well() && !self.is_overloaded(row),
+            PingAnswer::Late if self.is_only_distant(flight.target, row, flight.seq) => {
+                state.is_well() && !self.is_overloaded(row)
+            }
             PingAnswer::Late => state.state == State::Overloaded && state.missed == 0,
             // If its pong is still to come, the recovery is noticed a moment later.
             PingAnswer::None => state.state == State::Dead && state.missed > 0,
@@ -103,7 +107,7 @@ impl Prober {
         let outcome = match answer {
             PingAnswer::Good if self.is_overloaded(row) => Outcome::Loaded,
             PingAnswer::Good => Outcome::Good,
-            PingAnswer::Late => Outcome::Late,
+            PingAnswer::Late => self.judge_slow_pong(row, flight, before),
             PingAnswer::None if flight.is_retry || self.was_overtaken(row, flight, before) => {
                 return self.count_without_verdict(row, flight, before);
             }
@@ -229,11 +233,7 @@ impl Prober {
         }
         let loss = || observed.target_states.loss(target);
         self.ports.note_answer(flight, path, row, loss);
-        // If the timeout is as long as the interval, the next ping may be answered already.
-        let mut pong = observed.pong(target);
-        if pong.0 != flight.seq {
-            pong = observed.target_states.previous_pong(target, row).unwrap_or(pong);
-        }
+        let pong = self.context.pong(target, row, flight.seq);
         record_result(&self.context, flight, PingResult::Answered(pong.1));
         if class.own_histogram {
             observed.rtt_histograms.observe(target, pong);
@@ -269,10 +269,8 @@ impl Prober {
         let class = &self.context.fleet.classes[class.get()];
         let target_states = &self.context.observed.target_states;
         let before = target_states.get(target);
-        match outcome {
-            Outcome::Late => target_states.count_late(target),
-            Outcome::Missed => self.context.metrics.count_missed(class.group, before.state),
-            Outcome::Good | Outcome::Loaded | Outcome::Unsent => {}
+        if outcome == Outcome::Missed {
+            self.context.metrics.count_missed(class.group, before.state);
         }
         if !matches!(outcome, Outcome::Missed | Outcome::Unsent) {
             self.excused.remove(&target);
@@ -288,6 +286,9 @@ impl Prober {
         }
         if after == before && !self.heartbeats.awaits_pings(target, after) {
             return;
+        }
+        if before.missed == 0 && after != before {
+            self.note_distance(target);
         }
         self.conclude(target, after, now);
     }

@@ -3,6 +3,7 @@
 //!
 //! Each entry has one writer, and is read without a lock. Only [`neighbours`] has one.
 
+pub mod distances;
 pub mod engine;
 mod findings;
 pub mod histograms;

@@ -16,6 +16,7 @@ use probe_common::{
 };
 
 use crate::{
+    distances::Distances,
     engine::Arrival,
     findings::ConnectionFindings,
     histograms::RttHistograms,
@@ -70,6 +71,8 @@ pub struct Observed {
     pub rtt_histograms: RttHistograms,
     /// How the last pings of each target went.
     pub recent_pings: RecentPings,
+    /// The shortest round-trip time of each target.
+    pub distances: Distances,
     /// Usual round-trip times and MTUs, which background threads measure.
     pub quality: PathQuality,
     /// The last failures and certificates of TCP and HTTP targets.
@@ -104,6 +107,7 @@ impl Observed {
             paths: Paths::new(targets, paths),
             rtt_histograms: RttHistograms::new(targets),
             recent_pings: RecentPings::new(targets),
+            distances: Distances::new(targets),
             quality: PathQuality::new(targets),
             connections: ConnectionFindings::new(targets),
             neighbours: SharedNeighbours::default(),

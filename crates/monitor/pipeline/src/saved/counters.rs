@@ -250,6 +250,10 @@ impl SavedCounters {
                             target,
                             counts,
                         );
+                        // A host that has become slow must not pass for a distant one.
+                        if counts.late < counts.pongs / 2 {
+                            live.observed.distances.set_near(target);
+                        }
                         count += 1;
                     }
                 }

@@ -99,7 +99,7 @@ impl TargetDetail {
         Self {
             summary: TargetSummary { ping_results, ..TargetSummary::new(overview, reading) },
             interval_seconds: reading.class.interval.as_secs_f64(),
-            late_after_seconds: reading.class.late_after.as_secs_f64(),
+            late_after_seconds: reading.late_after().as_secs_f64(),
             recent_rtt_seconds,
             overdue_replies: overdue.map(|overdue| overdue.count),
             overdue_rtt_seconds: overdue.map(|overdue| overdue.last_rtt.as_secs_f64()),

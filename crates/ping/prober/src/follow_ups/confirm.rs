@@ -127,6 +127,13 @@ impl Confirmations {
         if context.may_have_lost(row, flight) {
             return false;
         }
+        // A distant host is up, although none of its pongs comes within `late_after`.
+        if reason == SuspicionReason::Silent
+            && context.class(row).allows_for_distance
+            && context.observed.pong(flight.target).1 > plan.late_after
+        {
+            return false;
+        }
         let ping_state = context.observed.target_states.get(flight.target);
         let known = self.suspected.get(&flight.target).copied();
         let Some(new) = plan.suspect(reason, ping_state, known, flight.seq, newest) else {

@@ -88,8 +88,11 @@ impl Prober {
             State::Overloaded => {
                 let rtt = Duration::from_nanos(self.context.observed.pong(target).1);
                 let load = class.policy.overload.cause(row.health());
-                let is_late = class.pinged && rtt > class.late_after;
-                load.filter(|_| !is_late).unwrap_or(Cause::Late(rtt.as_millis() as u32))
+                let limit = self.context.observed.distances.late_after(target, class);
+                match load {
+                    Some(load) if !class.pinged || rtt <= limit => load,
+                    _ => Cause::Late(rtt.as_millis() as u32),
+                }
             }
             State::Critical | State::Dead
                 if missed > 0 && self.context.observed.table.hosts()[target].is_replaced() =>

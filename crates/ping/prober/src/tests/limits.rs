@@ -18,7 +18,13 @@ use self::network::Site;
 
 fn every(interval: Duration) -> Class {
     let timeout = interval.min(Duration::from_secs(1));
-    Class { interval, timeout, late_after: timeout / 4, ..Class::default() }
+    Class {
+        interval,
+        timeout,
+        late_after: timeout / 4,
+        allows_for_distance: false,
+        ..Class::default()
+    }
 }
 
 #[test]

@@ -471,6 +471,7 @@ fn settings(group: u32, draws: &mut Draws) -> Class {
         interval: Duration::from_nanos(interval),
         timeout: Duration::from_nanos(timeout),
         late_after: Duration::from_nanos(timeout / draws.pick(&[2, 4, 10])),
+        allows_for_distance: false,
         policy: Policy {
             critical_after,
             dead_after: u32::from(critical_after) + draws.below(4) as u32,
