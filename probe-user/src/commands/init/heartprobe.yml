@@ -15,7 +15,7 @@ incidents:
 # For all groups that do not say otherwise. These are the defaults: a dead host is known within 3 × 5s + 1s.
 defaults:
   interval: 5s            # between two pings of a host
-  timeout: 1s             # a later answer does not count
+  # timeout: 1s           # a later answer does not count; http and tls wait for the interval
   critical_after: 2       # missed in a row
   dead_after: 3           # missed in a row
   # Not a default: a single host has this long to come back before it pages, as after a reboot.
