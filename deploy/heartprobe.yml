@@ -39,8 +39,8 @@ incidents:
 # Settings for all groups; each can have its own. These are the defaults: a dead host is detected within 3 × 5s + 1s.
 defaults:
   interval: 5s            # between two pings of a target
-  timeout: 1s             # a later answer does not count
-  late_after: 250ms       # a later answer is late
+  # timeout: 1s           # a later answer does not count; http and tls wait for the interval
+  # late_after: 250ms     # a later answer is late; unless you write this, distant hosts and servers get more time
   critical_after: 2       # missed in a row
   dead_after: 3           # missed in a row
   up_after: 1             # good in a row, to be up again
