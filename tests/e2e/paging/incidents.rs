@@ -137,6 +137,30 @@ fn incident_keeps_its_identity_over_a_reload_a_restart_and_a_kill() {
 }
 
 #[test]
+fn host_that_has_worked_again_pages_while_the_incident_of_its_rack_is_open() {
+    require_root!();
+    let net = Net::new();
+    let fleet = Racks::start(&net, 6, 8);
+    let files = folder();
+    let messages = files.path().join("messages");
+    let config = FAST.replace("resolve_after: 2s", "resolve_after: 1h");
+    let config = format!("{config}{}{}", recording(&messages), fleet.configure(files.path()));
+    let daemon = Daemon::run_in(files, &net.monitor, &config);
+    until_all_up(&daemon, &fleet);
+    fleet.kill(&rack(1));
+    let id = until_open(&daemon, &["down rack=r01"])[0]["id"].as_str().unwrap().to_owned();
+    until_recorded(&messages, &["start rack=r01"]);
+    fleet.revive(&rack(1));
+    let has_recovered = || json(&daemon, &format!("incidents/{id}"))["affected"] == 0;
+    poll(WITHIN, || has_recovered().then_some(())).unwrap();
+
+    fleet.kill(&host(1, 1));
+    let open = until_open(&daemon, &["down rack=r01", "down target=web/198.19.32.1"]);
+    assert_eq!([&open[0]["affected"], &open[1]["affected"]], [0, 1]);
+    until_recorded(&messages, &["start rack=r01", "start target=web/198.19.32.1"]);
+}
+
+#[test]
 fn cluster_has_one_incident_also_when_its_leader_dies() {
     require_root!();
     let cluster = Cluster::new(3);

@@ -4,6 +4,7 @@ mod checks;
 #[path = "../../incident-types/src/churn.rs"]
 pub mod churn;
 mod contract;
+mod cover;
 mod fleet;
 mod groups;
 mod jobs;

@@ -18,6 +18,8 @@
 //! failure domain is due. Lone hosts and backoffs get theirs in `grouping/outages.rs`, and groups
 //! in `grouping/whole_groups.rs`. `grouping/placement.rs` replaces the scope beyond `max_open`.
 //!
+//! **A cover ends** in `life_cycle/release.rs`, for a host that has worked again.
+//!
 //! **An alert ends** in `Ledger::publish` in `life_cycle/ledger.rs`, once it has no member.
 //! `refresh` in `life_cycle/recovery.rs` drops the members that `life_cycle/status.rs` or
 //! `life_cycle/group_alerts.rs` calls well, and `life_cycle/members.rs` those that move to another
@@ -132,13 +134,18 @@ impl Tracker {
         Some((host, time))
     }
 
-    /// Returns each open incident with all its hosts.
+    /// Returns each open incident with the hosts that it covers.
     #[cfg(test)]
     pub(crate) fn members(
         &self,
     ) -> impl Iterator<Item = (&Incident, Vec<probe_common::index::TargetIndex>)> {
         let open = self.stages.ledger.open.iter();
-        open.map(|open| (&*open.incident, open.hosts().map(|(host, _)| host).collect()))
+        open.map(|open| {
+            let hosts = open.hosts().filter(|(_, member)| {
+                !member.is_released || member.claim == values::Claim::Explains
+            });
+            (&*open.incident, hosts.map(|(host, _)| host).collect())
+        })
     }
 
     /// Returns whether a failure waits for its incident, so that the next step should come soon.

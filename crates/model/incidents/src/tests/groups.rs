@@ -279,6 +279,24 @@ fn up_to_three_short_groups_page_with_their_own_labels() {
 }
 
 #[test]
+fn group_that_has_left_a_shared_page_pages_after_its_own_wait() {
+    let fleet = changed(&in_groups(40, 20, None), |fleet| {
+        for group in &mut fleet.groups {
+            group.min_up = Some(MinUp { hosts: 2, after: Duration::from_mins(1) });
+        }
+    });
+    for (again, expected) in [(1, &["group=g0"][..]), (4, &[])] {
+        let mut trial = Trial::new(&fleet);
+        trial.fail((0..12).step_by(2), None, MINUTE, Some(2 * MINUTE));
+        trial.fail((0..2 * again).step_by(2), None, 4 * MINUTE, Some(2 * MINUTE));
+        let later = &trial.run_until(DAY).opened[1..];
+        let scopes: Vec<_> = later.iter().map(|(_, page)| page.headline.scope_text()).collect();
+        assert_eq!(scopes, expected);
+        assert!(later.iter().all(|(time, _)| (5 * MINUTE..6 * MINUTE).contains(time)));
+    }
+}
+
+#[test]
 fn max_open_limits_the_pages_of_groups() {
     let settings = IncidentSettings { max_open: 3, ..IncidentSettings::default() };
     let mut trial = Trial::with(&in_groups(40, 20, Some(2)), settings);

@@ -203,6 +203,21 @@ fn job_that_fails_on_many_hosts_is_one_incident_on_all_monitors() {
 }
 
 #[test]
+fn page_of_a_job_that_has_mostly_recovered_covers_only_a_relapse() {
+    for (again, expected) in [(2, &["job=*/dump", "job=db-1/dump"][..]), (11, &["job=*/dump"])] {
+        let mut tracker = tracker();
+        for (seconds, failing) in [(1..60, 20), (60..120, 1), (120..130, again)] {
+            for second in seconds {
+                step_with(&mut tracker, second, Role::Alone, dumps(failing), &[]);
+            }
+        }
+        let open = tracker.open();
+        let scopes: Vec<_> = open.iter().map(|open| open.headline.scope_text()).collect();
+        assert_eq!(scopes, expected);
+    }
+}
+
+#[test]
 fn job_that_fails_on_one_host_after_another_pages_a_few_times() {
     let mut tracker = tracker();
     for second in 1..900 {

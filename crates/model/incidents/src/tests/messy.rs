@@ -372,7 +372,7 @@ fn steps_of_the_wall_clock_neither_hide_nor_repeat_an_outage() {
 }
 
 #[test]
-fn power_cut_with_a_slow_recovery_pages_three_times() {
+fn slow_recovery_pages_at_each_halving_until_all_hosts_are_named() {
     let mut trial = Trial::new(&fleet(200, false));
     for (number, host) in (1..).zip(rack(2).chain([7, 150])) {
         trial.fail([host], None, MINUTE, Some(number * 10 * MINUTE));
@@ -383,7 +383,8 @@ fn power_cut_with_a_slow_recovery_pages_three_times() {
         [
             "rack=2: 20 of 20 hosts down",
             "fleet: 2 of 200 hosts down; affected: 7 and 150",
-            "rack=2: 2 of 20 hosts down; affected: 58 and 59"
+            "rack=2: 10 of 20 hosts down",
+            "rack=2: 5 of 20 hosts down; affected: 55, 56, 57, 58 and 59"
         ]
     );
     assert_eq!(trial.replay.open(), []);

@@ -10,7 +10,7 @@ use super::{
     routine::changed,
     world::World,
 };
-use crate::{IncidentKind, Severity, SeverityRule};
+use crate::{IncidentKind, Rule, Severity, SeverityRule};
 
 fn world() -> World {
     World::new(fleet(3_000, true), 1)
@@ -79,13 +79,14 @@ fn members_that_stay_down_get_their_own_incidents_first() {
 }
 
 #[test]
-fn many_scattered_members_keep_an_incident_open() {
+fn many_scattered_members_share_a_successor() {
     let mut world = world();
     world.kill(site(0));
     world.run(60);
     world.heal(site(0).filter(|host| host % 30 != 1));
     world.run(400);
-    assert_eq!((world.open(), world.pages.len()), (vec!["site=0".to_owned()], 1));
+    assert_eq!((world.open(), world.pages.len()), (vec!["site=0".to_owned()], 2));
+    assert_eq!((world.pages[1].headline.rule, world.pages[1].affected), (Rule::StillDown, 34));
 }
 
 #[test]
@@ -231,7 +232,7 @@ fn incident_outlasts_a_restart_while_the_list_of_its_hosts_is_unread() {
 }
 
 #[test]
-fn parts_of_a_site_that_relapse_page_before_its_alert_ends() {
+fn parts_of_a_site_that_has_flapped_page_at_once() {
     let mut world = world();
     for _ in 0..2 {
         world.kill(site(0));
@@ -243,9 +244,9 @@ fn parts_of_a_site_that_relapse_page_before_its_alert_ends() {
         world.kill(cause);
         world.run(22);
     }
-    assert_eq!(world.paged(), ["site=0"]);
+    assert_eq!(world.paged(), ["site=0", "target=all/505", "rack=7"]);
     world.run(260);
-    assert_eq!(world.open(), ["rack=7", "target=all/505"]);
+    assert_eq!(world.open(), ["target=all/505", "rack=7"]);
 }
 
 #[test]

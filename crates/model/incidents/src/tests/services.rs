@@ -234,3 +234,55 @@ fn racks_are_failure_domains_of_a_service_only_if_several_groups_have_it() {
     assert_eq!(fail_by_rack(two, false), [Rule::Half; 3], "further racks wait for the site");
     assert_eq!(fail_by_rack(two, true), [Rule::Half; 5]);
 }
+
+#[test]
+fn service_that_failed_behind_blocked_heartbeats_pages_once_its_agent_is_heard() {
+    for (count, failed, has_reason) in [(6, 1, true), (6, 1, false), (6, 6, true), (1, 1, true)] {
+        let mut hosts = TrackedHosts::new(count, |_| ("db", &["agent", "postgres"]));
+        hosts.fail(0..count, "agent");
+        hosts.fail(0..count, "postgres");
+        hosts.run(200);
+        hosts.begin();
+        hosts.set(0..count, "agent", None);
+        hosts.set(failed..count, "postgres", None);
+        hosts.run(3);
+        if has_reason {
+            (0..failed).for_each(|host| hosts.report_status(host, "postgres", 503));
+        }
+        hosts.run(900);
+        let [(time, _, summary)] = &hosts.pages[..] else { panic!("{:?}", hosts.pages) };
+        let expected = if has_reason { 0..15 } else { 300..315 };
+        assert!(expected.contains(time) && !summary.contains("agent"), "{time}: {summary}");
+    }
+}
+
+#[test]
+fn service_that_has_worked_again_pages_as_if_it_had_never_failed() {
+    let [alone, later] = [0, 6].map(|earlier| {
+        let mut hosts = TrackedHosts::new(6, WEB);
+        hosts.fail(0..earlier, "app");
+        hosts.run(200);
+        hosts.set(0..earlier, "app", None);
+        hosts.run(90);
+        hosts.begin();
+        hosts.fail([0], "app");
+        hosts.run(400);
+        hosts.pages
+    });
+    assert_eq!(rules(&alone), [Rule::Deadline]);
+    assert_eq!(later, alone);
+}
+
+#[test]
+fn relapse_whose_verdicts_are_seconds_apart_does_not_page() {
+    let mut hosts = TrackedHosts::new(4, WEB);
+    hosts.fail(0..4, "app");
+    hosts.run(30);
+    hosts.set(0..4, "app", None);
+    hosts.run(30);
+    hosts.fail(0..2, "app");
+    hosts.run(6);
+    hosts.fail(2..4, "app");
+    hosts.run(400);
+    assert_eq!(rules(&hosts.pages), [Rule::Half]);
+}

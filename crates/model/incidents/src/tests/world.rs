@@ -429,6 +429,7 @@ impl World {
             let kinds = incidents_of.get(host).map_or(&[][..], |kinds| kinds);
             let is_explained = kinds.iter().any(|&listed| listed <= kind)
                 || !kind.is_outage() && time < self.echo_until;
+            let limit = limit + if kind == IncidentKind::Unwatched { 60_000 } else { 0 };
             assert!(
                 is_explained || time <= since.max(monitor.back).max(monitor.overruled) + limit,
                 "rule 1: host {host} is {kind:?} since {since}, and at {time} only in {kinds:?}"

@@ -15,7 +15,9 @@ use self::{host::HostState, host_map::HostMap};
 use super::{
     inventory::{FirstVerdicts, Inventory, Listing, Returns},
     thresholds::MEMORY,
-    values::{Clock, History, OpenIncident, Past, ServiceClocks, Step, Topic, class_of, sort},
+    values::{
+        Clock, History, MemberId, OpenIncident, Past, ServiceClocks, Step, Topic, class_of, sort,
+    },
 };
 use crate::{HostCondition, IncidentKind, Symptom};
 
@@ -190,6 +192,28 @@ impl Clocks {
         if self.next_sweep <= clock {
             self.next_sweep = clock + MEMORY;
             self.all.extract(|_, state| state.is_over(clock, resolve_after));
+        }
+    }
+
+    /// Starts the clocks of the `released` members of an outage at zero. The page has accounted for
+    /// their downtime so far.
+    pub fn reset(&mut self, open: &OpenIncident, released: &[MemberId]) {
+        let kind = open.headline().kind;
+        if !kind.is_outage() {
+            return;
+        }
+        for subject in released {
+            if let MemberId::Host(host) = *subject
+                && let Some(member) = open.member(host)
+                && let Some(state) = self.all.get_mut(host)
+            {
+                let History { downtime, silence, .. } = &mut state.history;
+                if kind.is_silence() {
+                    silence.limit_earlier(Duration::ZERO);
+                }
+                let of_services = state.services.reset(open.services_of(member));
+                downtime.limit_earlier(silence.earlier() + of_services);
+            }
         }
     }
 

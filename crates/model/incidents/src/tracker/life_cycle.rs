@@ -1,9 +1,10 @@
 //! Stage 5: what opens, continues and ends?
 //!
 //! The [`ledger`] keeps the open incidents, and [`members`] moves hosts into them. [`review`] asks
-//! for the [`status`] of each member, and [`recovery`] drops those that have been well for long
-//! enough. The ledger ends the incidents without members last, so a host that stays down has its
-//! next incident before its previous one ends.
+//! for the [`status`] of each member, [`release`] ends the cover of those that have worked again,
+//! and [`recovery`] drops those that have been well for long enough. The ledger ends the incidents
+//! without members last, so a host that stays down has its next incident before its previous one
+//! ends.
 //!
 //! [`findings`] and [`paths`] are not about hosts, and pass only through this stage.
 
@@ -17,6 +18,7 @@ pub mod members;
 mod monitors;
 pub mod paths;
 mod recovery;
+mod release;
 pub mod review;
 pub mod sharing;
 mod status;

@@ -81,6 +81,9 @@ impl Stages {
             review::incidents(step, &mut self.ledger, known, &self.due.groups, &readings);
         let mut touched = [&readings.changed[..], &reviewed.hosts, &orphans].concat();
         sort(&mut touched);
+        for (at, released) in &reviewed.released {
+            self.clocks.reset(&self.ledger.open[*at], released);
+        }
         self.clocks.note_pages(&self.ledger.open, &touched);
 
         // 3. Due: the other failing hosts wait, unless a broken path explains them.
@@ -126,7 +129,10 @@ impl Stages {
     }
 
     fn review_groups(&mut self, step: &Step<'_>) {
-        if group_alerts::review(&self.due.groups, &self.due.census, step, &mut self.ledger) {
+        let (has_left, released) =
+            group_alerts::review(&self.due.groups, &self.due.census, step, &mut self.ledger);
+        self.due.groups.reset(&released);
+        if has_left {
             self.due.note_change(self.ledger.clock);
         }
     }

@@ -29,6 +29,8 @@ pub const UNWATCHED: Duration = Duration::from_mins(1);
 pub const MAX_UNJUDGED_LISTINGS: u8 = 3;
 /// Services that die this soon after their host's reflector or port belong to its page.
 pub const PROBE_AFTERMATH: Duration = Duration::from_mins(2);
+/// A host that answers again is released after this time, even if a service has no verdict.
+pub const STARTING: Duration = Duration::from_mins(1);
 
 // Gathering the verdicts of one outage.
 
@@ -51,7 +53,7 @@ pub const MIN_SIMULTANEOUS: usize = 4;
 pub const MIN_PARTIAL_SCOPES: usize = 3;
 /// How many hosts a page names.
 pub const MAX_NAMES: usize = 8;
-/// Hosts that stay down get at most this many incidents. Otherwise their incident stays open.
+/// Hosts that stay degraded get at most this many incidents. Otherwise their incident stays open.
 pub const MAX_SUCCESSORS: usize = 2;
 /// Up to this many new configured hosts that do not answer alert by name, as probable typos.
 pub const MAX_TYPOS: usize = 2;

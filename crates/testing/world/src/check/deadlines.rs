@@ -88,7 +88,28 @@ impl DeadlineSubject {
         // The earliest time at which the monitors can have seen the present trouble begin.
         let mut began = 0;
         let mut last_trouble = 0;
+        let mut last_failure = 0;
+        // When sound monitors have last seen the host work.
+        let mut worked = 0;
+        let mut well = 0;
         for (now, facts) in (0..).zip(&truth.seconds) {
+            let works = facts.accountable() & !facts.maybe_unwell() & !facts.restarting;
+            well = if has(works, self.host) && !facts.is_disturbed { well + 1 } else { 0 };
+            if well > DETECTION {
+                worked = now;
+            }
+            let is_announced = |began| {
+                alerts.iter().any(|alert| {
+                    self.is_in(alert, truth, began, now) && covers(alert, truth, worked, now)
+                })
+            };
+            // The clock of a host that has paged starts at zero when it works again.
+            if self.fails(facts) {
+                last_failure = now;
+            } else if downtime.total > 0 && now <= last_failure + DETECTION && is_announced(began) {
+                downtime.total = 0;
+                downtime.overdue = 0;
+            }
             if self.may_fail(facts) {
                 if now > last_trouble + settings.resolve_after + DETECTION {
                     began = now;
@@ -124,9 +145,8 @@ impl DeadlineSubject {
             }
             downtime.total += 1;
             downtime.idle = 0;
-            let is_unannounced = downtime.total > downtime.allowance
-                && now > booted
-                && !alerts.iter().any(|alert| self.is_in(alert, truth, began, now));
+            let is_unannounced =
+                downtime.total > downtime.allowance && now > booted && !is_announced(began);
             *unannounced[now as usize].of(self.service) |= Set::from(is_unannounced) << self.host;
             let backoff =
                 if has(in_backoff[now as usize], self.host) { INCIDENT_BACKOFF } else { 0 };
@@ -176,4 +196,14 @@ impl DeadlineSubject {
             && has_owner
             && has_symptom()
     }
+}
+
+/// Returns whether a page may cover a host that last `worked` at that time. After the outage of the
+/// page, it covers only a relapse of more than half of its hosts.
+fn covers(alert: &Alert<'_>, truth: &Truth<'_>, worked: Seconds, now: Seconds) -> bool {
+    let failing = || {
+        let since = worked.saturating_sub(DETECTION);
+        alert.hosts & truth.ever(since..=now, |facts| alert.may_have_symptom(facts))
+    };
+    worked <= alert.written + LATECOMER || 2 * failing().count_ones() > alert.notice.affected
 }

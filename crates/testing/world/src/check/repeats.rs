@@ -5,7 +5,7 @@ use super::{
     alerts::Alert,
     truth::{Facts, Truth, before},
 };
-use crate::fleet::SERVICES;
+use crate::fleet::{ALL, SERVICES, Set};
 
 pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
     let mut found = Vec::from_iter(check_total(truth, alerts));
@@ -47,7 +47,11 @@ fn has_no_new_host(truth: &Truth<'_>, earlier: &[&Alert<'_>], alert: &Alert<'_>)
         .iter()
         .copied()
         .filter(|other| other.written < alert.written && has_same_symptom(other, alert));
-    let paged = alike.clone().fold(0, |all, other| all | other.unresolved(truth, alert.written));
+    let paged = alike.clone().fold(0, |all, other| {
+        let others = alike.clone().filter(|third| !std::ptr::eq(*third, other));
+        let elsewhere = others.fold(0, |all, third| all | third.hosts);
+        all | other.unresolved(truth, alert.written) & covered(truth, other, alert, elsewhere)
+    });
     // A page for hosts that have moved on says nothing about the group that they have left.
     let left = if alert.is_about_a_group() { alert.moved(truth.at(alert.written)) } else { 0 };
     let suspects = alert.suspects(truth);
@@ -63,6 +67,23 @@ fn has_no_new_host(truth: &Truth<'_>, earlier: &[&Alert<'_>], alert: &Alert<'_>)
     };
     let is_news = alert.notice.kind == "zombie" && alike.any(has_further_service);
     !is_news && suspects != 0 && suspects & (left | !paged) == 0
+}
+
+/// Returns the hosts that an `earlier` page certainly covers when another `alert` is written: all
+/// in a relapse, and otherwise those that have not worked since. Hosts that may have paged
+/// `elsewhere` do not count towards a relapse.
+fn covered(truth: &Truth<'_>, earlier: &Alert<'_>, alert: &Alert<'_>, elsewhere: Set) -> Set {
+    let period = earlier.written..=alert.written;
+    let later = truth.ever(period.clone(), |facts| earlier.may_have_symptom(facts));
+    let peak = (earlier.suspects(truth) | earlier.hosts & later).count_ones();
+    let failing = truth.always(before(alert.written, DETECTION / 2), |facts| {
+        earlier.have_symptom(facts) & facts.accountable()
+    });
+    let failing = failing & earlier.unresolved(truth, alert.written) & !elsewhere;
+    if earlier.scope.count_ones() < 2 || 2 * failing.count_ones() > peak {
+        return ALL;
+    }
+    truth.always(period, |facts| earlier.have_symptom(facts))
 }
 
 fn has_same_symptom(one: &Alert<'_>, other: &Alert<'_>) -> bool {

@@ -83,6 +83,8 @@ struct Debt {
     removed: Option<(u64, bool)>,
     /// The firing alerts that have counted it, or to whose outage it belongs.
     alerts: BTreeMap<String, bool>,
+    /// Those of them since which it has worked. They cover only a relapse.
+    released: BTreeSet<String>,
     last_out: u64,
     last_bad: u64,
     downtime: u64,
@@ -126,9 +128,10 @@ impl Checker {
         for (id, _) in firing.iter().filter(|(_, page)| now <= page.time + 80 && !is_ticket(page)) {
             self.announce(now, hosts, id, firing)?;
         }
+        self.release(hosts, firing);
         for (number, (host, debt)) in hosts.iter().zip(&mut self.debts).enumerate() {
-            debt.alerts.retain(|id, _| firing.contains_key(id));
-            let is_announced = debt.alerts.keys().any(|id| firing[id].reaches(host));
+            let mut covering = debt.alerts.keys().filter(|&id| !debt.released.contains(id));
+            let is_announced = covering.any(|id| firing[id].reaches(host));
             let is_owed = debt.out > 0 && !is_announced && debt.boot <= Some(now);
             debt.owed = if is_owed { debt.owed + 1 } else { 0 };
             if host.lacks_service() && is_announced {
@@ -158,6 +161,30 @@ impl Checker {
             self.check_domains(now, hosts, firing)?;
         }
         Ok(())
+    }
+
+    /// The exception for a relapse. A host that works again starts its clock at zero.
+    fn release(&mut self, hosts: &[Host], firing: &Firing) {
+        let mut failing = BTreeMap::<String, usize>::new();
+        for (host, debt) in hosts.iter().zip(&mut self.debts) {
+            debt.alerts.retain(|id, _| firing.contains_key(id));
+            debt.released.retain(|id| debt.alerts.contains_key(id));
+            for id in debt.alerts.keys() {
+                if !host.is_up || host.silent_since.is_some() || !host.is_listed {
+                    *failing.entry(id.clone()).or_default() += 1;
+                } else if debt.released.insert(id.clone()) {
+                    debt.downtime = 0;
+                }
+            }
+        }
+        let is_relapse = |id: &String| {
+            let page = &firing[id];
+            page.scope.starts_with("target=")
+                || failing.get(id).is_some_and(|&count| 2 * count > page.hosts.len())
+        };
+        for (_, debt) in hosts.iter().zip(&mut self.debts).filter(|(host, _)| !host.is_up) {
+            debt.released.retain(|id| !is_relapse(id));
+        }
     }
 
     fn follow(&mut self, now: u64, hosts: &[Host]) {

@@ -4,7 +4,11 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use heartprobe_fleet::{Class, Fleet, Group, Service};
 use heartprobe_time::Moment;
-use heartprobe_verdicts::{cause::Cause, session::SessionPolicy};
+use heartprobe_verdicts::{
+    cause::Cause,
+    check_failure::{CheckFailure, CheckFailureKind, FailedCheck},
+    session::SessionPolicy,
+};
 use probe_common::index::{ClassIndex, TargetIndex};
 
 use crate::{
@@ -19,6 +23,7 @@ pub struct GivenVerdicts {
     down: BTreeMap<u32, u64>,
     faults: BTreeMap<(u32, &'static str), (ServiceState, u64)>,
     changed: Option<Vec<TargetIndex>>,
+    checks: BTreeMap<u32, FailedCheck>,
 }
 
 impl GivenVerdicts {
@@ -73,6 +78,10 @@ impl FleetView for GivenVerdicts {
 
     fn cause(&self, _: TargetIndex) -> Option<Cause> {
         None
+    }
+
+    fn failed_checks(&self, host: TargetIndex) -> Option<Vec<FailedCheck>> {
+        self.checks.get(&host.0).map(|check| vec![check.clone()])
     }
 
     fn measure(&self, _: IncidentKind, _: &[TargetIndex]) -> Option<Measurement> {
@@ -133,6 +142,7 @@ impl TrackedHosts {
                 down: BTreeMap::new(),
                 faults: BTreeMap::new(),
                 changed: None,
+                checks: BTreeMap::new(),
             },
             tracker: tracker(None, &[]),
             settings: IncidentSettings {
@@ -174,6 +184,12 @@ impl TrackedHosts {
 
     pub fn fail(&mut self, hosts: impl IntoIterator<Item = u32>, service: &'static str) {
         self.set(hosts, service, Some(ServiceState::Dead));
+    }
+
+    /// Lets the agent of a host say why a service is dead. No verdict changes.
+    pub fn report_status(&mut self, host: u32, service: &str, status: u32) {
+        let failure = CheckFailure::new(CheckFailureKind::HttpStatus, status, b"", b"");
+        self.verdicts.checks.insert(host, FailedCheck { service: service.into(), failure });
     }
 
     pub fn kill(&mut self, hosts: impl IntoIterator<Item = u32>) {

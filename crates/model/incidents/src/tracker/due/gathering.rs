@@ -31,6 +31,9 @@ pub fn end_of(
     if state.restart_end().is_some() {
         gathered = gathered.max(candidate.since? + GROUP_GATHER);
     }
+    if candidate.topic.kind.is_of_services() && state.services.may_relapse() {
+        gathered = gathered.max(waiting.relapse_gathered(candidate, class).unwrap_or_default());
+    }
     // In a cluster, a monitor can have verdicts before it has pinged all hosts.
     let pings = match (role, candidate.topic.kind, state.history.past) {
         (Role::Alone, ..) => return Some(gathered),

@@ -26,7 +26,7 @@ use crate::{
     tracker::{
         clocks::known::KnownHosts,
         thresholds::{GROUP_GATHER, MAX_SKEW, MEMORY, NONE_UP},
-        values::{Clock, Downtime, OpenIncident, Recipient, Step, group_of},
+        values::{Clock, Downtime, MemberId, OpenIncident, Recipient, Step, group_of},
     },
 };
 
@@ -337,6 +337,19 @@ impl Groups {
     pub fn running(&self) -> HashSet<u64> {
         let short = self.times.iter().filter(|(_, time)| time.since().is_some());
         short.map(|(group, _)| Group::key(group)).collect()
+    }
+
+    /// Starts the clocks of the groups that a page has `released` at zero.
+    pub fn reset(&mut self, released: &[MemberId]) {
+        if released.is_empty() {
+            return;
+        }
+        let released: BTreeSet<_> = released.iter().collect();
+        for (name, time) in &mut self.times {
+            if released.contains(&MemberId::Key(Group::key(name))) {
+                time.limit_earlier(Duration::ZERO);
+            }
+        }
     }
 
     /// Leaves out a time in which the monitor did not run.

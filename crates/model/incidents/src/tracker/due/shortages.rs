@@ -17,9 +17,7 @@ use super::{
 use crate::{
     Lack, Rule, text,
     tracker::{
-        thresholds::{
-            GROUP_GATHER, MAX_NAMES, MAX_SKEW, MAX_SUCCESSORS, MAX_VERDICT_WAIT, NONE_UP,
-        },
+        thresholds::{GROUP_GATHER, MAX_NAMES, MAX_SKEW, MAX_VERDICT_WAIT, NONE_UP},
         values::{Clock, MemberId, OpenIncident, group_of},
     },
 };
@@ -204,10 +202,9 @@ fn unreported<'a>(
     let due = facts.groups.unannounced().filter(|shortage| shortage.is_due(by) && wanted(shortage));
     let mut due: BTreeMap<_, _> = due.map(|shortage| (shortage.key, shortage)).collect();
     for open in facts.open.iter().filter(|open| open.headline().short_group().is_some()) {
-        // As with hosts, the few that stay short after most have recovered get a page of their own.
+        // As with hosts, those that stay short after most have recovered get a page of their own.
         let left = open.members.len();
         if open.has_several_groups()
-            && left <= MAX_SUCCESSORS
             && 2 * left < open.incident.peak as usize
             && open.count() as usize == left
         {
@@ -226,7 +223,7 @@ fn unreported<'a>(
             }
             Lack::ScaledToZero => !should_have_hosts_up(facts, shortage),
         };
-        for member in open.members.values() {
+        for member in open.members.values().filter(|member| !member.is_released) {
             if due.get(&member.key).is_some_and(still_holds) {
                 due.remove(&member.key);
             }

@@ -9,7 +9,7 @@ use crate::{
     HostCondition, IncidentKind, IncidentScope,
     tracker::{
         clocks::host::HostState,
-        thresholds::{GATHER_QUIET, MAX_GATHER, MAX_REJOIN_WAIT, MAX_VERDICT_WAIT},
+        thresholds::{GATHER_QUIET, GROUP_GATHER, MAX_GATHER, MAX_REJOIN_WAIT, MAX_VERDICT_WAIT},
         values::{Clock, Past, Role, Step, Times, Topic},
     },
 };
@@ -72,8 +72,8 @@ impl Candidate {
 #[derive(Debug, Default)]
 pub struct Waiting {
     pub(super) hosts: BTreeMap<TargetIndex, Candidate>,
-    /// When a host with each kind of symptom last arrived.
-    arrivals: BTreeMap<IncidentKind, Clock>,
+    /// When the last two hosts with each kind of symptom arrived.
+    arrivals: BTreeMap<IncidentKind, [Clock; 2]>,
     /// The longest of the waits that are over.
     longest: Option<(Duration, TargetId)>,
 }
@@ -96,7 +96,8 @@ impl Waiting {
         let was_out = outage.is_some();
         let before = before.filter(|earlier| earlier.topic == topic && !is_cut_short(earlier));
         let mut candidate = before.unwrap_or_else(|| {
-            self.arrivals.insert(topic.kind, clock);
+            let arrivals = self.arrivals.entry(topic.kind).or_default();
+            *arrivals = [arrivals[1], clock];
             Candidate {
                 topic,
                 need: Need::Failure,
@@ -251,6 +252,16 @@ impl Waiting {
         topics
     }
 
+    /// Returns when it is clear whether a service fails again on most of its hosts; `None` if the
+    /// host has failed alone. Checks, heartbeats and pings each spread such verdicts.
+    pub fn relapse_gathered(&self, candidate: &Candidate, class: &Class) -> Option<Clock> {
+        let since = candidate.since?;
+        let &[previous, last] = self.arrivals.get(&candidate.topic.kind)?;
+        let complete = (last + GATHER_QUIET).min(since + MAX_VERDICT_WAIT);
+        let earliest = since + GROUP_GATHER.max(class.interval);
+        (previous + MAX_GATHER >= since).then(|| complete.max(earliest))
+    }
+
     /// Returns when the scope of a host's failure is visible; `None` if it has no symptom yet.
     pub fn gathered(
         &self,
@@ -272,7 +283,7 @@ impl Waiting {
             IncidentKind::Disputed => class.interval.min(MAX_GATHER) * 2 + MAX_GATHER * 2,
             _ => class.interval.min(MAX_GATHER) * 4 / 5,
         };
-        let last = self.arrivals.get(&kind).map_or(since, |&last| last.max(since));
+        let last = self.arrivals.get(&kind).map_or(since, |&[_, last]| last.max(since));
         let complete = last + GATHER_QUIET.min(class.interval);
         let latest = since + MAX_GATHER.min(class.interval.max(GATHER_QUIET));
         let gathered = complete.min(latest).max(since + notice);

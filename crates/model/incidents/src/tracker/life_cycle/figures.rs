@@ -1,5 +1,5 @@
 //! Keeps the loss, delay or MTU of an incident up to date, and finds the members that lose far more
-//! than it says.
+//! than it says, or have a cause of their own.
 
 use std::cmp::Reverse;
 
@@ -9,11 +9,12 @@ use probe_common::index::TargetIndex;
 use crate::{
     FlapOutages, IncidentKind, IncidentScope, Measurement, Severity,
     loss::RECENT,
+    search::{Question, search},
     text,
     tracker::{
         thresholds::{
-            LOSS_FACTOR, MAX_NAMES, MIN_SAMPLE_OF_SITE, MIN_SHARED_HOSTS, MIN_STANDARD_ERRORS,
-            SAMPLE_OF_SITES, UNEVEN_INTERVALS,
+            LOSS_FACTOR, MAX_NAMES, MAX_SUCCESSORS, MIN_SAMPLE_OF_SITE, MIN_SHARED_HOSTS,
+            MIN_STANDARD_ERRORS, SAMPLE_OF_SITES, UNEVEN_INTERVALS,
         },
         values::{Claim, Clock, OpenIncident, Sites, Step, class_of, has, interval_of},
     },
@@ -316,4 +317,35 @@ fn critical_sites(
         part_loss - usual > MIN_STANDARD_ERRORS * error && hosts.iter().any(can_escalate)
     });
     Some(certain.flat_map(|part| part.1).collect::<Vec<_>>()).filter(|hosts| !hosts.is_empty())
+}
+
+/// Returns whether its loss has grown so much that it would be more urgent if it opened now. Its
+/// own severity cannot change.
+pub fn has_escalated(step: &Step<'_>, open: &OpenIncident, members: &[TargetIndex]) -> bool {
+    let headline = open.headline();
+    let usual = open.incident.measurement.and_then(|measured| measured.severity(&headline.scope));
+    usual.filter(|&usual| usual > headline.severity).is_some_and(|usual| {
+        let severity =
+            |&host| step.settings.severity(step.view.fleet(), host, headline.kind, usual);
+        members.iter().map(severity).any(|severity| severity > headline.severity)
+    })
+}
+
+/// Returns whether a few narrower scopes explain the last members of a degraded scope. Otherwise
+/// each would get a warning of its own.
+pub fn have_own_causes(step: &Step<'_>, open: &OpenIncident, stragglers: &[TargetIndex]) -> bool {
+    let question = Question {
+        bad: stragglers,
+        explained: &[],
+        topology: &step.settings.topology,
+        is_plain: false,
+        prefers_wider: true,
+        most: MAX_SUCCESSORS + 1,
+    };
+    let (findings, singles) = search(&step.view.domains(), &question);
+    let peak = open.incident.peak;
+    peak > 2
+        && singles.len() <= (peak as usize / 10).clamp(1, MAX_NAMES)
+        && findings.len() + singles.len().min(1) <= MAX_SUCCESSORS
+        && findings.iter().all(|finding| 2 * finding.size <= peak)
 }

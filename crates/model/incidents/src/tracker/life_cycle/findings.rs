@@ -216,10 +216,10 @@ impl<'b> Intake<'_, 'b> {
         let fits =
             |headline: &Headline| headline.scope == scope && headline.severity >= first.severity;
         let is_live = |open: &OpenIncident| {
-            // Unlike hosts, findings leave as soon as they recover, so a recovery does not end the
-            // wave.
             let is_recent = |last: Clock| clock.saturating_sub(last) <= WAVE;
-            !open.wave.is_absorbed && open.wave.last_arrival.is_some_and(is_recent)
+            // Once most have recovered, the page covers only a relapse.
+            let is_most = 2 * (open.count() + findings.len() as u32) > open.incident.peak;
+            is_most && !open.wave.is_absorbed && open.wave.last_arrival.is_some_and(is_recent)
         };
         let live = self.ledger.open.iter().rposition(|open| fits(open.headline()) && is_live(open));
         if let Some(at) = self.ledger.adopt(fits).or(live) {

@@ -5,7 +5,7 @@ use std::{cell::LazyCell, sync::Arc};
 use foldhash::HashSet;
 use heartprobe_fleet::Group;
 
-use super::{ledger::Ledger, members, recovery};
+use super::{ledger::Ledger, members, release};
 use crate::{
     Headline, SharedMembers,
     register::RETENTION,
@@ -82,8 +82,13 @@ fn named<'a>(
 }
 
 /// Updates the incidents. That of one group counts the hosts that it lacks, and that of several
-/// counts the groups. Returns whether a group has left its incident.
-pub fn review(groups: &Groups, census: &Census, step: &Step<'_>, ledger: &mut Ledger) -> bool {
+/// counts the groups. Returns whether a group has left its incident, and the released groups.
+pub fn review(
+    groups: &Groups,
+    census: &Census,
+    step: &Step<'_>,
+    ledger: &mut Ledger,
+) -> (bool, Vec<MemberId>) {
     let needing_hosts = LazyCell::new(|| {
         let all = step.view.fleet().groups.iter();
         all.filter(|group| !group.gone && groups::needed(group) > 0)
@@ -92,6 +97,7 @@ pub fn review(groups: &Groups, census: &Census, step: &Step<'_>, ledger: &mut Le
     });
     let now = (ledger.clock, step.time);
     let mut has_left = false;
+    let mut released = Vec::new();
     for open in ledger.open.iter_mut().filter(|open| open.headline().short_group().is_some()) {
         let before = open.members.len();
         // An end here would end the page for a group that only other monitors find short.
@@ -104,15 +110,18 @@ pub fn review(groups: &Groups, census: &Census, step: &Step<'_>, ledger: &mut Le
                 .iter()
                 .any(|theirs| theirs.groups.iter().any(is_foreign));
         let linger = if is_needed { RETENTION } else { step.settings.resolve_after };
-        recovery::refresh(open, now, linger, |_, member| match groups.short.get(&member.key) {
-            Some(shortage)
-                if shortage.due.is_some() && !step.view.excuses(shortage.key, &shortage.labels) =>
-            {
-                Status::Failing
-            }
-            None if needing_hosts.contains(&member.key) => Status::Well,
-            _ => Status::Withdrawn,
-        });
+        let refreshed =
+            release::refresh(open, now, linger, |_, member| match groups.short.get(&member.key) {
+                Some(shortage)
+                    if shortage.due.is_some()
+                        && !step.view.excuses(shortage.key, &shortage.labels) =>
+                {
+                    Status::Failing
+                }
+                None if needing_hosts.contains(&member.key) => Status::Well,
+                _ => Status::Withdrawn,
+            });
+        released.extend(refreshed.released);
         has_left |= open.members.len() < before;
         let short = groups.failing_in(open);
         let is_lone = !open.has_several_groups();
@@ -127,5 +136,5 @@ pub fn review(groups: &Groups, census: &Census, step: &Step<'_>, ledger: &mut Le
             }
         }
     }
-    has_left
+    (has_left, released)
 }

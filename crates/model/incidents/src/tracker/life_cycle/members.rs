@@ -189,10 +189,8 @@ pub fn claims(
 pub fn hand_over(open: &mut OpenIncident, subject: MemberId, successor: &Headline) {
     let member = open.members.remove(&subject);
     open.is_changed = true;
-    // A host that came back from routine work and fails later has nothing to do with it.
-    if open.headline().pattern.ticket().is_some()
-        && member.is_some_and(|member| !member.is_affected)
-    {
+    // The later failure of a member that had recovered does not continue this incident.
+    if member.is_some_and(|member| !member.is_affected) {
         return;
     }
     let successors = &mut open.edit().successors;

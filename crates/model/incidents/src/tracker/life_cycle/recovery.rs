@@ -22,15 +22,6 @@ pub fn refresh(
     open.members.retain(|&subject, member| {
         let status = status(subject, member);
         let before = *member;
-        // A host that fails after `linger` has not relapsed, even if no step came in between.
-        if let (MemberId::Host(host), Status::Failing) = (subject, status)
-            && !member.is_affected
-            && member.well_since.is_some_and(|since| since + linger < clock)
-        {
-            touched.push(host);
-            is_changed = true;
-            return false;
-        }
         member.was_failing = status == Status::Failing;
         member.well_since = match status {
             Status::Failing | Status::Unannounced | Status::Unclear => None,
@@ -44,7 +35,7 @@ pub fn refresh(
             Status::LessSevere { is_affected } if is_expired => (is_affected, Claim::Leaving),
             Status::LessSevere { is_affected } => (is_affected, Claim::Explains),
             Status::Unclear => (member.is_affected, Claim::None),
-            Status::Well | Status::Withdrawn => (false, Claim::None),
+            Status::Well | Status::Starting | Status::Withdrawn => (false, Claim::None),
         };
         if before.is_affected && !member.is_affected {
             withdrawn += u32::from(status == Status::Withdrawn);
@@ -55,7 +46,9 @@ pub fn refresh(
         {
             touched.push(host);
         }
-        next_expiry = next_expiry.into_iter().chain(expiry.filter(|_| !is_expired)).min();
+        if !is_expired {
+            next_expiry = next_expiry.into_iter().chain(expiry).min();
+        }
         let stays = !is_expired || member.claim == Claim::Leaving;
         is_changed |= !stays || member.is_affected != before.is_affected;
         stays

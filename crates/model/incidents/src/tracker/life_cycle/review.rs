@@ -1,25 +1,23 @@
 //! Reviews an open incident of hosts: how its members are doing, and which of them need another
 //! incident.
 //!
-//! Once half of the hosts have been well for `resolve_after`, one or two smaller incidents may take
-//! over the rest. Only changes and timers cause a review, so `replay` can skip idle time.
+//! Once half of the hosts have been well for `resolve_after`, smaller incidents take over the
+//! rest. Only changes and timers cause a review, so `replay` can skip idle time.
 
 use std::time::Duration;
 
 use probe_common::index::TargetIndex;
 
-use super::{figures, ledger::Ledger, recovery, sharing::PeerStatus, status};
+use super::{figures, ledger::Ledger, recovery, release, sharing::PeerStatus, status};
 use crate::{
     IncidentKind, Pattern, Rule,
-    search::{Question, search},
     tracker::{
         clocks::{Clocks, Readings, known::KnownHosts},
         due::groups::Groups,
         thresholds::{
-            BACKOFF_QUIET, MAX_GATHER, MAX_NAMES, MAX_SUCCESSORS, MAX_TRACED, MEASURED_PER_SECOND,
-            TRACE_TIME,
+            BACKOFF_QUIET, MAX_GATHER, MAX_NAMES, MAX_TRACED, MEASURED_PER_SECOND, TRACE_TIME,
         },
-        values::{Claim, Clock, MemberId, OpenIncident, Status, Step, Topic, class_of, has},
+        values::{Claim, Clock, MemberId, OpenIncident, Status, Step, class_of, has},
     },
 };
 
@@ -29,6 +27,8 @@ pub struct Reviewed {
     pub hosts: Vec<TargetIndex>,
     /// The hosts of each incident that has just said that they flap.
     pub flaps: Vec<Vec<TargetIndex>>,
+    /// The members that have just worked again, by the position of their incident.
+    pub released: Vec<(usize, Vec<MemberId>)>,
 }
 
 /// Reviews the incidents that a changed host or a timer concerns.
@@ -42,12 +42,14 @@ pub fn incidents(
     let clock = ledger.clock;
     let Readings { changed, up } = readings;
     let mut reviewed = Reviewed::default();
-    for open in &mut ledger.open {
+    for (at, open) in ledger.open.iter_mut().enumerate() {
         let is_due = open.next_review.is_some_and(|due| due <= clock);
         // A new host can already be a member, if a peer has named it.
         let has_news = || open.has_any(changed) || open.has_any(up);
         if open.headline().is_of_hosts() && (is_due || has_news()) {
-            reviewed.hosts.extend(update_members(known, groups, step, open, changed, clock));
+            let refreshed = update_members(known, groups, step, open, changed, clock);
+            reviewed.hosts.extend(refreshed.touched);
+            reviewed.released.push((at, refreshed.released));
             if open.headline().pattern == Pattern::Outage {
                 reviewed.flaps.extend(count_repeats(known.clocks, open, step.time));
                 reviewed.hosts.extend(mark_leaving(known, step, open, clock));
@@ -58,8 +60,8 @@ pub fn incidents(
     reviewed
 }
 
-/// Returns the members whose need for an incident may have changed. The conditions and
-/// settings of all but the sorted `changed` hosts must be those of the last review.
+/// The conditions and settings of all but the sorted `changed` hosts must be those of the last
+/// review.
 fn update_members(
     known: KnownHosts<'_>,
     groups: &Groups,
@@ -67,7 +69,7 @@ fn update_members(
     open: &mut OpenIncident,
     changed: &[TargetIndex],
     clock: Clock,
-) -> Vec<TargetIndex> {
+) -> release::Refreshed {
     let incident = open.incident.clone();
     let now = (clock, step.time);
     let headline = &incident.headline;
@@ -77,7 +79,7 @@ fn update_members(
         let status = if clock < end { Status::Unclear } else { Status::Well };
         recovery::refresh(open, now, Duration::ZERO, |_, _| status);
         open.review_at(end);
-        return Vec::new();
+        return release::Refreshed::default();
     }
     if headline.kind == IncidentKind::Zombie {
         review_services(known.clocks, step, open, clock);
@@ -85,7 +87,7 @@ fn update_members(
     let services = std::mem::take(&mut open.services);
     let mut elsewhere = None;
     let mut has_doubts = false;
-    let touched = recovery::refresh(open, now, step.settings.resolve_after, |subject, member| {
+    let refreshed = release::refresh(open, now, step.settings.resolve_after, |subject, member| {
         let MemberId::Host(host) = subject else {
             let peers = elsewhere.get_or_insert_with(|| PeerStatus::new(step, &headline.id));
             return peers
@@ -97,7 +99,7 @@ fn update_members(
         let named = services.get(&member.key).map_or(headline.service.as_slice(), Vec::as_slice);
         let status = || {
             status::of_spare(known, groups, headline, host)
-                .or_else(|| status::of_services(known, headline, host, named))
+                .or_else(|| status::of_services(known, step, headline, host, named))
                 .unwrap_or_else(|| status::of_host(known, headline, has_flapped, host, member))
         };
         // This saves looking up each host of a dead site. The simulations verify the shortcut.
@@ -111,6 +113,9 @@ fn update_members(
             has_doubts = true;
             return Status::Unclear;
         }
+        let status = status::unless_starting(status, known, step, headline, host, member, clock);
+        let awaits_reason = !named.is_empty() && matches!(status, Status::LessSevere { .. });
+        has_doubts |= status == Status::Starting || awaits_reason;
         status
     });
     open.services = services;
@@ -118,7 +123,7 @@ fn update_members(
     if elsewhere.is_some() || has_doubts {
         open.review_at(clock + MAX_GATHER);
     }
-    touched
+    refreshed
 }
 
 /// Marks and returns the members that need another incident, and updates the measurement.
@@ -138,15 +143,10 @@ fn mark_leaving(
         let dead = dead_remainder(known, step, open, clock);
         return set_claims(open, dead, Claim::Leaving);
     }
-    let topic = Some(Topic::of(headline));
-    let mut failing: Vec<_> = open.affected().collect();
-    failing.retain(|&host| match (known.clocks.get(host), &headline.service) {
-        (Some(state), Some(name)) if state.lacks_only_services() => state.services.is_dead(name),
-        _ => {
-            known.clocks.symptom(host).is_some()
-                && Topic::of_condition(known.clocks.condition(host)) == topic
-        }
-    });
+    let failing = open
+        .hosts()
+        .filter(|&(host, member)| member.was_failing && known.clocks.symptom(host).is_some());
+    let failing = failing.map(|(host, _)| host).collect();
     let claim = if headline.kind.is_outage() { Claim::StillDown } else { Claim::Leaving };
     let leaving = outgrown(step, open, failing, clock);
     let mut leaving = set_claims(open, leaving, claim);
@@ -288,54 +288,31 @@ fn outgrown(
     if let Some(hosts) = figures::leaving_sites(step, open, &failing, clock) {
         return hosts;
     }
-    if has_escalated(step, open, &failing) {
+    if figures::has_escalated(step, open, &failing) {
         return failing;
     }
     match open.recovered.map(|since| since + step.settings.resolve_after) {
         Some(due) if due > clock => open.review_at(due),
-        Some(_) if has_other_causes(step, open, &failing) => return failing,
+        Some(_) if !failing.is_empty() && needs_successor(step, open, &failing) => return failing,
         _ => {}
     }
     figures::lossier_parts(step, open, &failing)
 }
 
-/// Returns whether its loss has grown so much that it would be more urgent if it opened now. Its
-/// own severity cannot change.
-fn has_escalated(step: &Step<'_>, open: &OpenIncident, members: &[TargetIndex]) -> bool {
+/// Returns whether the members that have not recovered need an incident of their own.
+fn needs_successor(step: &Step<'_>, open: &OpenIncident, stragglers: &[TargetIndex]) -> bool {
     let headline = open.headline();
-    let usual = open.incident.measurement.and_then(|measured| measured.severity(&headline.scope));
-    usual.filter(|&usual| usual > headline.severity).is_some_and(|usual| {
-        let severity =
-            |&host| step.settings.severity(step.view.fleet(), host, headline.kind, usual);
-        members.iter().map(severity).any(|severity| severity > headline.severity)
-    })
-}
-
-/// Returns whether a few narrower scopes explain the members that have not recovered.
-fn has_other_causes(step: &Step<'_>, open: &OpenIncident, stragglers: &[TargetIndex]) -> bool {
-    let headline = open.headline();
-    let peak = open.incident.peak as usize;
-    // Its page has named the hosts or has blamed no scope, so another one would add nothing.
-    let is_final = match headline.rule {
-        Rule::StillDown => headline.count as usize <= MAX_NAMES,
-        rule => matches!(rule, Rule::Backoff | Rule::NoneUp),
-    };
-    if stragglers.is_empty() || peak <= 2 || is_final || headline.is_single() {
+    let most = headline.count.min(MAX_NAMES as u32);
+    let names_all = headline.facts.named.is_some() && open.incident.peak <= most;
+    // The page of a backoff was sent for the hosts that stayed down, and names them first.
+    if names_all || headline.is_single() || headline.rule == Rule::Backoff {
         return false;
     }
-    let question = Question {
-        bad: stragglers,
-        explained: &[],
-        topology: &step.settings.topology,
-        is_plain: false,
-        prefers_wider: true,
-        most: MAX_SUCCESSORS + 1,
-    };
-    let (findings, singles) = search(&step.view.domains(), &question);
-    // Scattered hosts get one incident together, which names them.
-    singles.len() <= (peak / 10).clamp(1, MAX_NAMES)
-        && findings.len() + singles.len().min(1) <= MAX_SUCCESSORS
-        && findings.iter().all(|finding| 2 * finding.size <= open.incident.peak)
+    if !headline.kind.is_outage() {
+        return figures::have_own_causes(step, open, stragglers);
+    }
+    // Hosts that went into maintenance, or were removed, have not recovered.
+    2 * open.count() + open.incident.withdrawn <= open.incident.peak
 }
 
 /// Records where the path to a dead member ends. Traces start in the order of deaths, so any member

@@ -1,6 +1,7 @@
 //! Says whether a member still fails, has recovered, or needs another incident.
 
 use heartprobe_fleet::Group;
+use heartprobe_verdicts::host::AGENT;
 use probe_common::index::TargetIndex;
 
 use crate::{
@@ -8,6 +9,7 @@ use crate::{
     tracker::{
         clocks::{host::HostState, known::KnownHosts},
         due::{elastic, groups::Groups},
+        thresholds::STARTING,
         values::{Clock, Member, Past, Status, Step, Topic},
     },
 };
@@ -106,11 +108,16 @@ pub fn of_spare(
 /// Returns the status of a host that answers, by the services that an incident has `named`.
 pub fn of_services(
     known: KnownHosts<'_>,
+    step: &Step<'_>,
     headline: &Headline,
     host: TargetIndex,
     named: &[String],
 ) -> Option<Status> {
-    let state = known.clocks.get(host).filter(|_| !named.is_empty())?;
+    if named.is_empty() {
+        return None;
+    }
+    let state = known.clocks.get(host)?;
+    let is_agent_back = named.iter().any(|name| name == AGENT) && !state.services.is_dead(AGENT);
     let kind =
         known.clocks.symptom(host).map(|symptom| symptom.kind).filter(|kind| kind.is_of_services());
     match (state.services.status(named)?, kind) {
@@ -118,6 +125,16 @@ pub fn of_services(
             if kind >= headline.kind && !known.reaches_with(headline, host, kind) =>
         {
             Some(Status::Unannounced)
+        }
+        // While the agent was silent, nobody could know that another service had failed by itself.
+        // Without a failed check, that service may only have yet to be heard.
+        (Status::Failing, Some(_)) if is_agent_back && state.lacks_only_services() => {
+            let has_reason = step.view.failed_checks(host).is_some_and(|checks| !checks.is_empty());
+            Some(if has_reason {
+                Status::Unannounced
+            } else {
+                Status::LessSevere { is_affected: true }
+            })
         }
         (status, Some(_)) | (status @ Status::Withdrawn, _) => Some(status),
         _ => None,
@@ -137,6 +154,30 @@ pub fn is_unproven_recovery(
     matches!(status, Status::Well | Status::LessSevere { is_affected: false })
         && (headline.kind == IncidentKind::Down || headline.kind.is_of_services())
         && subjects.any(|service| step.view.is_in_doubt(host, service))
+}
+
+/// Returns [`Status::Starting`] for a host that counts as well, but has not been seen to work yet.
+/// Services that were unknown behind a dead parent may start minutes after their host.
+pub fn unless_starting(
+    status: Status,
+    known: KnownHosts<'_>,
+    step: &Step<'_>,
+    headline: &Headline,
+    host: TargetIndex,
+    member: &Member,
+    clock: Clock,
+) -> Status {
+    let is_in_doubt = || {
+        let mut services = known.fleet.services_of(host);
+        *known.clocks.condition(host) == HostCondition::Unknown
+            || services.any(|(_, service)| step.view.is_in_doubt(host, Some(&service.name)))
+    };
+    let is_starting = status == Status::Well
+        && !member.is_released
+        && headline.kind.is_silence()
+        && member.well_since.is_none_or(|since| clock < since + STARTING)
+        && is_in_doubt();
+    if is_starting { Status::Starting } else { status }
 }
 
 /// A removed host keeps its page open while its group lacks working hosts, or rule 3 counts it.

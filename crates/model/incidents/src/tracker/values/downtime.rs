@@ -73,6 +73,16 @@ impl Downtime {
         }
     }
 
+    /// Lowers the sum of the outages that have ended to at most `limit`.
+    pub fn limit_earlier(&mut self, limit: Duration) {
+        self.earlier = self.earlier.get().min(limit).into();
+    }
+
+    /// Returns whether an outage has ended, even if it no longer counts.
+    pub const fn has_ended(&self) -> bool {
+        !self.ended.is_zero()
+    }
+
     /// Leaves out a time in which the monitor did not run.
     pub fn pause(&mut self, gap: Duration) {
         if !self.is_unused() {

@@ -33,7 +33,8 @@ pub enum MemberId {
 pub enum Status {
     /// It has the incident's symptom.
     Failing,
-    /// It is out of service, but the incident is not urgent enough for it, or has another owner.
+    /// It is out of service, but the incident has released it, is not urgent enough for it, or has
+    /// another owner.
     Unannounced,
     /// It has a less severe symptom, which the incident explains for as long as it would wait for a
     /// relapse.
@@ -42,6 +43,8 @@ pub enum Status {
     },
     /// Its recovery cannot be observed.
     Unclear,
+    /// It counts as well, but has yet to show that all its services work.
+    Starting,
     Well,
     /// It went into maintenance, or was removed.
     Withdrawn,
@@ -65,12 +68,15 @@ impl Claim {
 }
 
 #[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct Member {
     /// Identifies it in the next run.
     pub key: u64,
     /// Whether it joined as a zombie, so that this symptom is part of the outage.
     pub is_zombie: bool,
     pub is_affected: bool,
+    /// Whether it has worked again, so that the incident covers only a relapse.
+    pub is_released: bool,
     /// Whether its status at the last review was [`Status::Failing`].
     pub was_failing: bool,
     pub claim: Claim,
@@ -83,6 +89,7 @@ impl Member {
             key,
             is_zombie: false,
             is_affected,
+            is_released: !is_affected,
             was_failing: false,
             claim: Claim::Explains,
             well_since: None,

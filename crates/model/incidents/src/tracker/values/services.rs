@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use heartprobe_verdicts::host::AGENT;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
@@ -316,15 +317,37 @@ impl ServiceClocks {
             named.sort_unstable();
             named.dedup();
         } else {
-            let is_new = |service: &ServiceClock| {
-                !service.downtime.is_repeated() && service.noticed == clock
-            };
+            let is_new =
+                |service: &ServiceClock| !service.downtime.has_ended() && service.noticed == clock;
             if named.iter().any(|name| {
                 self.get(name).is_some_and(|service| service.is_dead() && !is_new(service))
             }) {
-                named.retain(|name| self.get(name).is_some_and(|service| !is_new(service)));
+                // The agent stays, because its silence is why the page has named the others.
+                named.retain(|name| {
+                    self.get(name).map_or(name == AGENT, |service| !is_new(service))
+                });
             }
         }
+    }
+
+    /// Sets the clocks of the `named` services to zero if they work; of all if none is named.
+    /// Returns the sum of the earlier outages that still count.
+    pub fn reset(&mut self, named: &[String]) -> Duration {
+        for service in &mut self.0 {
+            if service.state.is_none() && (named.is_empty() || named.contains(&service.name)) {
+                service.downtime.limit_earlier(Duration::ZERO);
+                service.after_silence = Duration::ZERO;
+                service.has_restarted = false;
+            }
+        }
+        self.0.iter().map(|service| service.downtime.earlier()).sum()
+    }
+
+    /// Returns whether a service has failed for the first time since an incident released it.
+    pub fn may_relapse(&self) -> bool {
+        self.0.iter().any(|service| {
+            service.is_owed() && service.downtime.has_ended() && !service.downtime.is_repeated()
+        })
     }
 
     pub fn forget_pages(&mut self) {
@@ -336,7 +359,7 @@ impl ServiceClocks {
 
     /// Notes which services an incident of their host has named, and which of them it explains.
     pub fn note_page(&mut self, open: &OpenIncident, host: TargetIndex) {
-        let Some(member) = open.member(host) else {
+        let Some(member) = open.member(host).filter(|member| !member.is_released) else {
             return;
         };
         let named = open.services_of(member);

@@ -1,0 +1,114 @@
+//! An incident covers only what it has announced.
+
+use std::time::Duration;
+
+use super::{
+    fleet::{fleet, rack, site},
+    messy::{DAY, MINUTE, Trial},
+    routine::changed,
+    world::World,
+};
+use crate::{IncidentKind, PagingState, Rule};
+
+/// Returns when the pages for a `fault` at second 300 are sent, with their rules and summaries.
+fn pages_for(trial: &mut Trial, fault: fn(&mut Trial)) -> Vec<(u64, Rule, String)> {
+    fault(trial);
+    let pages = trial.run_until(DAY).opened.iter();
+    let pages = pages.filter(|(time, page)| *time >= 300 && page.headline.rule != Rule::StillDown);
+    pages.map(|(time, page)| (*time, page.headline.rule, page.summary.clone())).collect()
+}
+
+#[test]
+fn fault_pages_as_if_the_outage_before_it_had_not_happened() {
+    let faults: [fn(&mut Trial); 4] = [
+        |trial| trial.kill([505], 300),
+        |trial| trial.kill(rack(8), 300),
+        |trial| trial.fail([505], Some("postgres"), 300, None),
+        // Each outage of this loop is shorter than `incident_after`.
+        |trial| (0..9).for_each(|round| trial.fail([505], None, 300 + 70 * round, Some(55))),
+    ];
+    for (incident_after, stragglers) in [(0, 0), (0, 10), (120, 0), (120, 10)] {
+        let fleet = changed(&fleet(3_000, true), |fleet| {
+            for class in &mut fleet.classes {
+                class.incident_after = Duration::from_secs(incident_after);
+            }
+        });
+        let stragglers = || (0..stragglers).map(|number| 7 + 97 * number);
+        for (number, fault) in faults.into_iter().enumerate() {
+            let [alone, later] = [0..0, site(0)].map(|dark| {
+                let mut trial = Trial::new(&fleet);
+                trial.kill(stragglers(), MINUTE);
+                let others = dark.filter(|&host| stragglers().all(|other| other != host));
+                trial.fail(others, None, MINUTE, Some(150));
+                pages_for(&mut trial, fault)
+            });
+            assert_eq!(alone.len(), 1, "fault {number}: {alone:?}");
+            assert_eq!(later, alone, "fault {number} with incident_after {incident_after}");
+        }
+    }
+}
+
+#[test]
+fn relapse_needs_more_than_half_of_the_peak() {
+    for (hosts, pages) in [(10, 2), (11, 1)] {
+        let mut trial = Trial::new(&fleet(400, false));
+        trial.fail(rack(3), None, MINUTE, Some(30));
+        trial.fail(rack(3).take(hosts), None, 3 * MINUTE, Some(MINUTE));
+        assert_eq!(trial.run_until(DAY).pages().len(), pages, "{hosts} hosts");
+    }
+}
+
+#[test]
+fn single_host_relapses_only_with_its_symptom() {
+    for (service, pages) in [(None, 1), (Some("postgres"), 2)] {
+        let mut trial = Trial::new(&fleet(400, false));
+        trial.fail([7], None, MINUTE, Some(30));
+        trial.fail([7], service, 3 * MINUTE, Some(MINUTE));
+        assert_eq!(trial.run_until(DAY).pages().len(), pages, "{service:?}");
+    }
+}
+
+#[test]
+fn released_host_has_not_paged_and_does_not_continue_the_outage() {
+    let fleet = changed(&fleet(400, false), |fleet| {
+        fleet.classes[0].incident_after = Duration::from_mins(1);
+        fleet.classes[0].incident_backoff = Duration::from_mins(5);
+    });
+    let key = fleet.key_of(fleet.targets[65].as_ref().unwrap());
+    let mut world = World::with_backoff(fleet, 1);
+    world.kill(rack(3));
+    world.run(2 * MINUTE);
+    world.heal(rack(3).skip(1));
+    world.run(MINUTE);
+    world.kill([65]);
+    world.run(30);
+    let paging = |world: &World| world.monitors[0].tracker.paging().get(key).unwrap();
+    assert_eq!(paging(&world).state, PagingState::Waiting);
+    world.run(MINUTE);
+    assert_eq!(paging(&world).incident.unwrap().headline.scope_text(), "target=all/65");
+    let outage = &world.monitors[0].tracker.open()[0];
+    assert_eq!((outage.affected, outage.successors.len()), (1, 0));
+}
+
+#[test]
+fn hosts_that_their_page_has_named_need_no_successor() {
+    let mut trial = Trial::new(&fleet(400, false));
+    trial.fail(61..65, None, MINUTE, Some(MINUTE));
+    trial.kill([65], MINUTE);
+    let pages = trial.run_until(DAY).pages();
+    assert_eq!(pages, ["rack=3: 5 of 20 hosts down; affected: 61, 62, 63, 64 and 65"]);
+}
+
+#[test]
+fn rack_loses_pings_soon_after_its_site_did() {
+    for (again, expected) in [(rack(7), &["site=0", "rack=7"][..]), (site(0), &["site=0"])] {
+        let mut world = World::new(fleet(3_000, false), 1);
+        world.harm(site(0), IncidentKind::Loss);
+        world.run(MINUTE);
+        world.heal(site(0));
+        world.run(MINUTE);
+        world.harm(again, IncidentKind::Loss);
+        world.run(30);
+        assert_eq!(world.paged(), expected);
+    }
+}
