@@ -72,7 +72,7 @@ pub enum Promise {
     TrueCounts,
     /// Each reason, count, drain and restart in a message agrees with the world at that moment.
     TrueDetails,
-    /// A lasting failure of one service changes nothing that is said or done about a later fault.
+    /// Neither a lasting failure of one service nor an outage that has ended affects a later fault.
     Independence,
     /// All alerts and actions end after the world has healed.
     AlertsEnd,

@@ -1,5 +1,8 @@
-//! A lasting failure of one service changes nothing that is said or done about a later failure of
-//! another service, or about a later death. So the later faults are also played alone.
+//! Two kinds of faults must not affect later ones, so the later faults are also played alone:
+//!
+//! * A lasting failure of one service changes nothing that is said or done about a later failure of
+//!   another service, or about a later death.
+//! * A shared outage that has ended changes no page for a later fault, unless that is a relapse.
 
 use super::{
     DETECTION, Promise, Violation,
@@ -19,12 +22,12 @@ const JITTER: Seconds = 6;
 /// After this many pages for a group, rule 2 may delay the next one.
 const PAGES_BEFORE_BACKOFF: usize = 3;
 
-/// A scenario that consists of a lasting failure, and of later faults that it must not affect.
+/// A scenario that consists of a first fault, and of later faults that it must not affect.
 pub struct Comparison {
-    lasting: Event,
-    /// The scenario without the lasting failure.
+    first: Event,
+    /// The scenario without the first fault.
     pub alone: Scenario,
-    /// When its first fault begins.
+    /// When the later faults begin.
     start: Seconds,
 }
 
@@ -55,34 +58,74 @@ impl<'a> Content<'a> {
 }
 
 impl Comparison {
-    /// Returns `None` unless the first fault is one of services, has paged before the others begin,
-    /// and outlasts them. Before its page, services that are dead together share an incident.
+    /// Returns `None` unless the first fault lasts or has ended as the promise requires.
     pub fn of(scenario: &Scenario, record: &Record) -> Option<Self> {
         let mut alone = scenario.clone();
         alone.events.sort_by_key(|event| event.start);
-        let start = alone.events.get(1)?.start;
-        let lasting = alone.events.remove(0);
-        let services = lasting.fault.services();
+        // `min_up` counts the hosts on which every service works.
+        if alone.events.is_empty() || scenario.settings.min_up.is_some() || record.panic.is_some() {
+            return None;
+        }
+        let first = alone.events.remove(0);
+        let mut later = alone.events.iter();
+        let start = later.find(|event| event.start > first.start && event.hosts != 0)?.start;
+        let comparison = Self { first, alone, start };
+        let mut pages = alerts::collect(scenario, &record.messages);
+        pages.retain(|alert| alert.is_page() && alert.is_open(start));
+        let is_comparable = comparison.first.times == 1
+            && (comparison.follows_lasting_failure(&pages) || comparison.follows_outage(&pages));
+        is_comparable.then_some(comparison)
+    }
+
+    /// Returns whether the first fault is one of services, has paged before the others begin, and
+    /// outlasts them. Before its page, services that are dead together share an incident.
+    fn follows_lasting_failure(&self, pages: &[Alert<'_>]) -> bool {
+        let Self { first, alone, start } = self;
+        let services = first.fault.services();
         let is_unrelated = |event: &Event| match event.fault.services() {
             0 => matches!(event.fault, Fault::PowerOff | Fault::Shutdown),
             others => others & services == 0,
         };
-        let alerts = alerts::collect(scenario, &record.messages);
-        let open = alerts.iter().filter(|alert| alert.is_page() && alert.is_open(start));
-        let paged = open.fold(0, |all, alert| all | alert.hosts);
+        let paged = pages.iter().fold(0, |all, alert| all | alert.hosts);
         // A death that ends the service on its last hosts is an emergency, whatever else it is.
         let deaths = alone.hosts_with(Fault::PowerOff) | alone.hosts_with(Fault::Shutdown);
-        let spared = *DATABASES & !lasting.hosts;
-        let is_comparable = services != 0
-            && lasting.times == 1
-            && lasting.hosts & !paged == 0
-            && lasting.end() >= alone.healed()
-            && alone.events.iter().all(is_unrelated)
+        let spared = *DATABASES & !first.hosts;
+        services != 0
+            && first.hosts & !paged == 0
+            && first.end() >= alone.healed()
+            && alone.events.iter().all(|event| event.start >= *start && is_unrelated(event))
             && (spared == 0 || spared & !with_children(deaths) != 0)
-            // `min_up` counts the hosts on which every service works.
-            && scenario.settings.min_up.is_none()
-            && record.panic.is_none();
-        is_comparable.then_some(Self { lasting, alone, start })
+    }
+
+    /// Returns whether the first fault is a shared outage whose hosts work again before the later
+    /// faults begin, and these are no relapse. Stragglers, which failed with it, and restarts of
+    /// monitors are in both plays.
+    fn follows_outage(&self, pages: &[Alert<'_>]) -> bool {
+        let Self { first, alone, start } = self;
+        let is_outage = |fault: Fault| fault == Fault::PowerOff || fault.services() != 0;
+        let is_allowed = |event: &Event| match event.fault {
+            Fault::Stop | Fault::Kill => true,
+            fault => is_outage(fault) && (event.start == first.start || event.start >= *start),
+        };
+        let alike = alone.events.iter().filter(|event| {
+            event.fault.services() == first.fault.services()
+                || event.fault.services() & first.fault.services() != 0
+        });
+        let again = alike.fold(0, |all, event| all | with_children(event.hosts));
+        let paged = pages.iter().fold(0, |all, alert| all | alert.hosts);
+        let is_no_relapse = |page: &Alert<'_>| {
+            page.notice.affected > 1
+                && 2 * (again & page.hosts).count_ones() <= page.notice.affected
+        };
+        is_outage(first.fault)
+            && first.end() + DETECTION <= *start
+            && with_children(first.hosts) & !paged == 0
+            && pages.iter().all(is_no_relapse)
+            && alone.events.iter().all(is_allowed)
+    }
+
+    fn has_first_ended(&self) -> bool {
+        self.first.end() <= self.start
     }
 
     /// Compares the records of the whole scenario and of [`Self::alone`].
@@ -102,7 +145,7 @@ impl Comparison {
             let mut events = self.alone.events.iter();
             events.any(|event| event.is_active(now - 1) == from && event.is_active(now) != from)
         };
-        time + JITTER >= self.lasting.end()
+        !self.has_first_ended() && time + JITTER >= self.first.end()
             || period.clone().any(|now| changes(now, true))
             || period.filter(|&now| changes(now, false)).count() > causes
     }
@@ -112,9 +155,12 @@ impl Comparison {
         let alerts = records.map(|record| alerts::collect(&self.alone, &record.messages));
         let is_of_later_fault = |alert: &&Alert<'_>| {
             let services = alert.notice.services();
-            alert.is_page()
-                && alert.written >= self.start
-                && (services == 0 || services & !self.lasting.fault.services() != 0)
+            let is_other_fault = if self.has_first_ended() {
+                alert.notice.rule != "still_down"
+            } else {
+                services == 0 || services & !self.first.fault.services() != 0
+            };
+            alert.is_page() && alert.written >= self.start && is_other_fault
         };
         let [mut with, mut without]: [Vec<_>; 2] =
             [0, 1].map(|play| alerts[play].iter().filter(is_of_later_fault).collect());
@@ -122,14 +168,17 @@ impl Comparison {
             let twin = without.iter().position(|other| {
                 page.written.abs_diff(other.written) <= JITTER
                     && Content::of(page) == Content::of(other)
-                    && self.report_same_actions([page, other], records)
+                    // A page also reports what was done in the minutes before it.
+                    && (self.has_first_ended() || self.report_same_actions([page, other], records))
             });
             twin.map(|twin| without.remove(twin)).is_none()
         });
         // After a first difference, the two plays have other histories.
         let time = with.iter().chain(&without).map(|page| page.written).min()?;
-        let earlier = alerts[0].iter().filter(is_of_later_fault);
-        let earlier = earlier.filter(|page| page.written < time);
+        let earlier = alerts[0].iter().filter(|page| {
+            page.written < time
+                && (is_of_later_fault(page) || self.has_first_ended() && page.is_page())
+        });
         if self.is_close_call(time, 1) || earlier.count() >= PAGES_BEFORE_BACKOFF {
             return None;
         }
@@ -140,7 +189,7 @@ impl Comparison {
                 format!("\"{}\" at {time} by {}", notice.summary, notice.rule)
             })
         });
-        let text = format!("after the lasting failure there is {with}, but alone {without}");
+        let text = format!("after the first fault there is {with}, but alone {without}");
         Some(Promise::Independence.broken(time, text))
     }
 
@@ -160,9 +209,9 @@ impl Comparison {
             steps.any(|(time, pair)| pair[0] != pair[1] && is_near(time))
         };
         // A drain takes a whole host out, so the page for its death mentions a drain that holds.
-        let is_still_drained = has(self.lasting.fault.services(), POSTGRES)
+        let is_still_drained = has(self.first.fault.services(), POSTGRES)
             && one.kind == "down"
-            && pages[0].hosts & self.lasting.hosts != 0;
+            && pages[0].hosts & self.first.hosts != 0;
         let same_drains = self.alone.settings.balancer
             || is_still_drained
             || one.drained() == other.drained()
@@ -172,7 +221,7 @@ impl Comparison {
 
     /// Compares numbers of hosts, because jitter decides which ones get the slots of `at_most`.
     fn check_actions(&self, both: &Record, alone: &Record) -> Option<Violation> {
-        if has(self.lasting.fault.services(), POSTGRES) {
+        if self.has_first_ended() || has(self.first.fault.services(), POSTGRES) {
             return None;
         }
         let plays = [both, alone].map(|record| (record, restarts(record, Restarter::ServiceRule)));
@@ -184,7 +233,7 @@ impl Comparison {
             })
         };
         let differ = |now| done(now)[0] != done(now)[1];
-        let end = self.lasting.end().min(alone.length);
+        let end = self.first.end().min(alone.length);
         let time = (self.start..end.saturating_sub(DETECTION))
             .find(|&time| (time..=time + DETECTION).all(differ))?;
         let [with, without] = done(time + DETECTION);

@@ -13,11 +13,17 @@ use crate::fleet::{ALL, HOSTS, IN_GROUP, Set};
 
 /// The seeds below this one have agents without checks. Records of two builds are compared on them.
 const FIRST_WITH_CHECKS: u64 = 105;
+/// From this seed on, one of eight tells of a fault that follows a shared outage.
+const FIRST_WITH_SEQUELS: u64 = 147;
 
 impl Scenario {
     pub fn random(seed: u64) -> Self {
         let mut dice = Dice(SmallRng::seed_from_u64(seed));
         let has_checks = seed >= FIRST_WITH_CHECKS && matches!(seed % 8, 1 | 5 | 7);
+        if seed >= FIRST_WITH_SEQUELS && seed % 8 == 4 {
+            let story = stories::write(stories::fault_follows_a_shared_outage, &mut dice);
+            return Self { seed, ..story };
+        }
         if seed % 4 == 3 {
             let story = if has_checks {
                 service_stories::tell(seed / 8, &mut dice)

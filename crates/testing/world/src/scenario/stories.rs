@@ -2,7 +2,7 @@
 
 use super::{Event, Fault, MinUp, Scenario, Seconds, Settings, dice::Dice};
 use crate::fleet::{
-    ALL, CACHES, DATABASES, HOSTS, IN_GROUP, IN_RACK, SWITCHES, Set, members, with_label,
+    ALL, CACHES, DATABASES, HOSTS, IN_GROUP, IN_RACK, REMOTE, SWITCHES, Set, members, with_label,
 };
 
 const STORIES: [fn(&mut Story<'_>); 13] = [
@@ -180,6 +180,42 @@ fn namesake_appears_in_a_window(story: &mut Story<'_>) {
     story.add(Fault::Namesake, story.switch, (240, 270));
     story.wait(20, 40);
     story.add(Fault::PowerOff, story.switch, (100, 150));
+}
+
+/// A shared outage ends, perhaps with stragglers, and a monitor may restart. Then something in its
+/// scope fails while its page is still open.
+pub fn fault_follows_a_shared_outage(story: &mut Story<'_>) {
+    story.settings.resolve_after = 300;
+    story.settings.incident_after = story.dice.pick(&[None, Some(90)]);
+    let rack = story.switch | story.hosts;
+    let site = if rack & *REMOTE == 0 { ALL & !*REMOTE } else { *REMOTE };
+    let (fault, scope) = story.dice.pick(&[
+        (Fault::PowerOff, site),
+        (Fault::PowerOff, ALL),
+        (Fault::StopPostgres, *DATABASES),
+    ]);
+    let end = story.add(fault, scope, (40, 70)).end();
+    let others = scope & !rack & !*SWITCHES;
+    let count = story.dice.pick(&[0, 1, if scope == ALL { 12 } else { 2 }]);
+    let stragglers = (0..count).fold(0, |all, _| all | story.one_of(others));
+    if stragglers != 0 {
+        story.add(fault, stragglers, (420, 440));
+    }
+    story.now = end;
+    story.wait(25, 40);
+    if story.dice.pick(&[false, true]) {
+        let fault = story.dice.pick(&[Fault::Stop, Fault::Kill]);
+        story.add(fault, 0, (2, 20)).monitors = 1;
+        story.wait(50, 60);
+    }
+    let database = story.one_of(rack & *DATABASES);
+    let (fault, hosts) = story.dice.pick(&[
+        (Fault::PowerOff, database),
+        (Fault::PowerOff, story.switch),
+        (Fault::StopPostgres, database),
+        (Fault::StopPostgres, rack & *DATABASES),
+    ]);
+    story.add(fault, hosts, (150, 180));
 }
 
 fn name_server_answers_in_part(story: &mut Story<'_>) {
