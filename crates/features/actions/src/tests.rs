@@ -8,7 +8,10 @@ mod recorded;
 mod serving;
 mod small_groups;
 
-use std::time::SystemTime;
+use std::{
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
 
 use heartprobe_fleet::{Class, Fleet, Group, Name, Target};
 use heartprobe_live::{
