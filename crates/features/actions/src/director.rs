@@ -23,10 +23,7 @@ use heartprobe_live::{
     snapshot::Live,
 };
 use heartprobe_metrics::MonitorMetrics;
-use heartprobe_os::{
-    clock,
-    supervisor::{self, Duty},
-};
+use heartprobe_os::{clock, supervisor};
 use heartprobe_time::{BootTime, Moment};
 use heartprobe_verdicts::verdict::State;
 use tokio::{
@@ -44,7 +41,7 @@ use crate::{
         parent_returns::ParentReturns,
         permission::{Fitness, Mandate, Permission},
     },
-    director::runner::{Origins, RuleRunner, VerdictWatch},
+    director::runner::{Origins, Role, RuleRunner, Server, VerdictWatch},
     kinds::{haproxy::ServerStates, kind::ServerContext},
     metrics::{ActionMetrics, SuspendReason},
     orders::{
@@ -241,15 +238,19 @@ impl Director {
                 return true;
             }
             // If no rule writes the file any more, its server keeps running to write a last version with all targets.
-            if !matches!(&runner.rule.action, Action::File(file) if !is_written(&file.path)) {
-                runner.server = None;
+            if !matches!(&runner.rule.action, Action::File(file) if !is_written(&file.path))
+                && let Role::Balancer(_, server) = &mut runner.role
+            {
+                server.stop();
             }
             if runner.is_retired {
                 return true;
             }
             self.metrics.remove(&runner.rule.name);
-            if let Some(next) = rules.iter().find(|rule| rule.name == runner.rule.name) {
-                successors.insert(&next.name, runner.verdicts.successor(&runner.rule, next));
+            if let Some(next) = rules.iter().find(|rule| rule.name == runner.rule.name)
+                && let Some(verdicts) = runner.role.verdicts_mut()
+            {
+                successors.insert(&next.name, verdicts.successor(&runner.rule, next));
             }
             // A later rule of this name starts without them.
             self.storage.write_orders(runner.rule.name.clone(), &[]);
@@ -299,21 +300,27 @@ impl Director {
         self.metrics.add(&rule.name);
         self.last_runner_number += 1;
         let mut runner = RuleRunner::new(self.last_runner_number, rule.clone(), known);
-        if let Some(watch) = watch {
-            runner.verdicts = watch;
+        if let Some(watch) = watch
+            && let Some(verdicts) = runner.role.verdicts_mut()
+        {
+            *verdicts = watch;
         }
-        let context = ServerContext {
-            rule: rule.clone(),
-            live: self.options.live.clone(),
-            restored: runner.restore_targets(clock::monotonic()).into(),
-            targets: runner.rule_targets.clone(),
-            metrics: self.metrics.clone(),
-            failure: runner.server_failure.clone(),
-        };
-        let server = rule.action.kind().server(context).filter(|_| !rule.dry_run);
-        let server =
-            server.map(|server| supervisor::task("action-server", Duty::Auxiliary, server));
-        runner.server = server.map(|server| self.runtime.spawn(server).into());
+        let restored = runner.restore_targets(clock::monotonic());
+        if let Role::Balancer(_, server) = &mut runner.role
+            && !rule.dry_run
+        {
+            let context = ServerContext {
+                rule: rule.clone(),
+                live: self.options.live.clone(),
+                restored: restored.into(),
+                targets: server.targets.clone(),
+                metrics: self.metrics.clone(),
+                failure: server.failure.clone(),
+            };
+            if let Some(task) = rule.action.kind().server(context) {
+                server.start(task, &self.runtime);
+            }
+        }
         self.runners.push(runner);
     }
 
@@ -384,7 +391,8 @@ impl Director {
         let mut dropped = Vec::new();
         self.runners.retain(|runner| {
             let is_ending = runner.orders.waiting().next().is_some() && !is_led_elsewhere;
-            if !runner.is_retired || is_ending || runner.is_served() {
+            let is_served = runner.role.server().is_some_and(Server::is_running);
+            if !runner.is_retired || is_ending || is_served {
                 return true;
             }
             storage::warn_of_unended(&runner.orders.left());
@@ -402,6 +410,7 @@ impl Director {
     /// Has each rule decide at `now`.
     fn evaluate(&mut self, live: &Live, overview: &Overview<'_>, now: Moment) {
         let mandate = self.mandate();
+        let is_cut_off = mandate == Mandate::CutOff;
         let mut has_new_start = false;
         for runner in &mut self.runners {
             let rule = runner.rule.clone();
@@ -415,20 +424,21 @@ impl Director {
                 continue;
             }
             if runner.is_retired {
-                runner.release();
+                if let Some(server) = runner.role.server() {
+                    server.release();
+                }
                 continue;
             }
             // A rule that serves queries answers on every monitor, leader or not.
-            runner.leads = permission == Permission::Act || runner.server.is_some();
-            runner.is_cut_off = mandate == Mandate::CutOff;
+            runner.leads = permission == Permission::Act || runner.serves();
+            runner.set_cut_off(is_cut_off);
             let dropped = match &rule.trigger {
                 Trigger::Verdicts => {
                     let observation = &self.observations[usize::from(rule.notifies())];
                     runner.poll(overview, &self.origins, observation, now)
                 }
-                Trigger::Incidents(severities) => {
-                    let is_catching_up = now < self.caught_up && !runner.is_cut_off;
-                    runner.poll_incidents(severities, live, is_catching_up, now)
+                Trigger::Incidents(_) => {
+                    runner.poll_incidents(live, now < self.caught_up && !is_cut_off, now)
                 }
             };
             self.metrics.count(&rule.name, "dropped", dropped);
@@ -436,7 +446,7 @@ impl Director {
             if runner.orders.take_new_start() {
                 // After a kill, the monitor must remember which hosts it has drained.
                 save(runner, &self.storage);
-                has_new_start |= runner.server.is_none();
+                has_new_start |= !runner.serves();
             }
         }
         self.publish_effects();

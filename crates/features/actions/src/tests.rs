@@ -82,7 +82,7 @@ impl Actor {
     }
 
     /// Returns the orders to be carried out.
-    fn start(&mut self, term: Option<Term>, now: Moment) -> Vec<ActionEvent> {
+    fn start(&mut self, term: Term, now: Moment) -> Vec<ActionEvent> {
         let overview = self.live.overview();
         self.runner.start(term, usize::MAX, &overview, &self.observation, |_| false, now).concat()
     }
@@ -91,7 +91,7 @@ impl Actor {
     fn act(&mut self, succeeded: bool, now: Moment) -> Vec<ActionEvent> {
         let term = Term { token: None, until: BootTime(u64::MAX) };
         self.poll(now);
-        let started = self.start(Some(term), now);
+        let started = self.start(term, now);
         for event in &started {
             let result =
                 succeeded.then_some(()).ok_or(crate::orders::delivery::FailureKind::Transient);
@@ -170,7 +170,7 @@ fn flapping_host_returns_to_service_when_settled() {
         actor.live.published.flapping.set(RowIndex(0), is_flapping);
         let now = Moment(now * MS);
         actor.poll(now);
-        !actor.runner.verdicts.active().is_empty()
+        !actor.runner.role.verdicts().unwrap().active().is_empty()
     };
     assert!(!is_acted_on(State::Up, true, 1), "it is up");
     assert!(!is_acted_on(State::Dead, true, 2));
@@ -191,7 +191,7 @@ fn flapping_hosts_keep_their_places_when_an_outage_ends() {
         for host in (0..HOSTS as u32).map(RowIndex) {
             actor.live.published.flapping.set(host, true);
         }
-        actor.runner.verdicts.active().clone()
+        actor.runner.role.verdicts().unwrap().active().clone()
     };
     active(verdicts, 1);
     let first = active(verdicts, 1 + WAIT);
@@ -223,7 +223,7 @@ fn target_that_is_no_longer_judged_returns_to_service() {
         actor.live.fleet.store(fleet.into());
         let now = Moment(now * MS);
         actor.poll(now);
-        let active = actor.runner.verdicts.active();
+        let active = actor.runner.role.verdicts().unwrap().active();
         assert_eq!(active.is_empty(), !is_acted_on, "{state:?} {pinged}");
     }
 }

@@ -28,8 +28,7 @@ impl Director {
         let mandate = self.mandate();
         let place = self.backup_place(now);
         for runner in &mut self.runners {
-            runner.backup.place = place.filter(|_| runner.rule.may_repeat() && !runner.is_retired);
-            runner.leads &= runner.backup.place.is_none();
+            runner.set_backup_place(place);
         }
         if mandate == Mandate::None && place.is_none() {
             return;
@@ -48,14 +47,18 @@ impl Director {
         });
         for turn in turns {
             let runner = &mut self.runners[turn];
-            runner.is_cut_off = mandate == Mandate::CutOff;
+            let is_cut_off = mandate == Mandate::CutOff;
+            runner.set_cut_off(is_cut_off);
             let trigger = &runner.rule.trigger;
             let notifies = runner.rule.notifies();
             let is_catching_up =
-                *trigger != Trigger::Verdicts && now < self.caught_up && !runner.is_cut_off;
+                *trigger != Trigger::Verdicts && now < self.caught_up && !is_cut_off;
             let may_send = self.fitness.allows(&runner.rule) && !is_catching_up;
-            let mandate = runner.backup.place.map_or(mandate, |_| Mandate::StandIn);
-            let Some(term) = mandate.term(trigger).filter(|_| may_send) else {
+            let mandate = if runner.is_backup() { Mandate::StandIn } else { mandate };
+            if !may_send {
+                continue;
+            }
+            let Some(term) = mandate.term(trigger) else {
                 continue;
             };
             let name = runner.rule.name.clone();
@@ -74,7 +77,7 @@ impl Director {
             };
             let messages = match overview {
                 Some(overview) => runner.start(
-                    Some(term),
+                    term,
                     most,
                     overview,
                     &self.observations[usize::from(notifies)],
@@ -192,7 +195,7 @@ impl Director {
 /// Logs a delivery by a follower, and the failure of an order unless it repeats the last one.
 fn log(runner: &mut RuleRunner, subject: &Subject, fate: OrderFate, error: Option<String>) {
     let name = &runner.rule.name;
-    if error.is_none() && runner.backup.place.is_some() {
+    if error.is_none() && runner.is_backup() {
         let incident = &subject.target().target;
         tracing::warn!(rule = %name, "action {name}: reported incident {incident} in place of the leader");
     }

@@ -11,8 +11,8 @@ impl Director {
     pub(super) fn publish_effects(&self) {
         let live = &self.options.live;
         let runners = self.runners.iter();
-        let effects = runners.clone().map(|runner| &runner.verdicts.effects);
-        let effects: Vec<_> = effects.flatten().cloned().collect();
+        let watches = runners.clone().filter_map(|runner| runner.role.verdicts());
+        let effects: Vec<_> = watches.filter_map(|watch| watch.effects.clone()).collect();
         ActionBoard::of(live).effects.store(effects.into());
         let limited = runners.clone().flat_map(RuleRunner::limit_notes);
         live.extensions.board::<ActionNotes>().set(RuleNotes {

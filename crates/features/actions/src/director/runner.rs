@@ -1,10 +1,13 @@
-//! A running rule: it joins the rule's decisions with its queue of orders.
+//! A running rule: it joins the rule's decisions with its queue of orders. What decides depends on
+//! the rule's [`Role`].
 
 mod absences;
 mod backup;
 mod balancer;
 mod commands;
+mod incidents;
 mod journal;
+mod server;
 mod sightings;
 mod verdicts;
 mod view;
@@ -12,24 +15,19 @@ mod writer;
 
 use std::{collections::HashMap, mem::discriminant, sync::Arc};
 
-use arc_swap::ArcSwapOption;
-use heartprobe_fleet::Fleet;
-use heartprobe_incidents::{Finding, IncidentScope, Severity};
 use heartprobe_live::{events::Subject, leadership::Term, overview::Overview, snapshot::Live};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
-use tokio::task::{AbortHandle, JoinHandle};
 
-pub use self::verdicts::VerdictWatch;
-use self::{backup::Backup, journal::Journal, writer::OrderWriter};
+use self::{incidents::IncidentWatch, journal::Journal, writer::OrderWriter};
+pub use self::{
+    server::{AbortOnDrop, Server},
+    verdicts::VerdictWatch,
+};
 use crate::{
     ActionEvent, ActionPhase, ActionRule, MessageFormat, Orders, Trigger,
-    decision::{
-        announcements::RuleVerdicts,
-        notices::{Notices, add_output, add_tried, incident_event},
-        observation::Observation,
-    },
-    kinds::rule_targets::{LatestRuleTargets, RuleTargets},
+    decision::{announcements::RuleVerdicts, notices::incident_event, observation::Observation},
+    kinds::rule_targets::RuleTargets,
     orders::{
         OrderFate,
         delivery::FailureKind,
@@ -53,10 +51,6 @@ pub struct RuleRunner {
     pub number: u64,
     /// Whether the rule was removed, and only ends its actions.
     pub is_retired: bool,
-    /// The task that serves [`RuleRunner::rule_targets`], for an action that takes no orders.
-    pub server: Option<AbortOnDrop>,
-    /// Why that task cannot do its work at the moment.
-    pub server_failure: Arc<ArcSwapOption<String>>,
     /// The rule.
     pub rule: Arc<ActionRule>,
     /// Its orders.
@@ -64,14 +58,9 @@ pub struct RuleRunner {
     /// How many messages or commands are under way.
     running: usize,
     journal: Journal,
-    /// The targets that it acts on.
-    pub rule_targets: Arc<LatestRuleTargets>,
+    pub role: Role,
     /// Whether this monitor carries out its orders.
     pub leads: bool,
-    /// What it sends in place of the leader.
-    pub backup: Backup,
-    /// Whether it may report nothing but the loss of the quorum.
-    pub is_cut_off: bool,
     /// The last error, which is logged only once.
     pub last_error: Option<String>,
     /// Why the last message reached nobody.
@@ -80,24 +69,48 @@ pub struct RuleRunner {
     pub last_host: Arc<str>,
     /// What its command printed last, with `show_output`.
     pub last_line: Option<String>,
-    pub verdicts: VerdictWatch,
-    notices: Notices,
-    /// The fleet with which its orders agree, see [`OrderWriter::renew`].
-    renewed: Arc<Fleet>,
 }
 
-/// A task that ends when this is dropped.
-pub struct AbortOnDrop(AbortHandle);
+/// What a rule is for, with the state that only this role needs.
+pub enum Role {
+    /// A pager, or a command for the incidents of certain hosts.
+    Incidents(Box<IncidentWatch>),
+    /// A command or a webhook on verdicts.
+    Command(VerdictWatch),
+    /// A rule for a load balancer.
+    Balancer(VerdictWatch, Server),
+}
 
-impl From<JoinHandle<()>> for AbortOnDrop {
-    fn from(task: JoinHandle<()>) -> Self {
-        Self(task.abort_handle())
+impl Role {
+    fn of(rule: &ActionRule) -> Self {
+        if rule.trigger != Trigger::Verdicts {
+            Self::Incidents(Box::default())
+        } else if rule.action.policy().steers {
+            Self::Balancer(VerdictWatch::new(rule), Server::default())
+        } else {
+            Self::Command(VerdictWatch::new(rule))
+        }
     }
-}
 
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
+    pub const fn verdicts(&self) -> Option<&VerdictWatch> {
+        match self {
+            Self::Incidents(_) => None,
+            Self::Command(verdicts) | Self::Balancer(verdicts, _) => Some(verdicts),
+        }
+    }
+
+    pub const fn verdicts_mut(&mut self) -> Option<&mut VerdictWatch> {
+        match self {
+            Self::Incidents(_) => None,
+            Self::Command(verdicts) | Self::Balancer(verdicts, _) => Some(verdicts),
+        }
+    }
+
+    pub const fn server(&self) -> Option<&Server> {
+        match self {
+            Self::Balancer(_, server) => Some(server),
+            Self::Incidents(_) | Self::Command(_) => None,
+        }
     }
 }
 
@@ -108,8 +121,6 @@ impl RuleRunner {
         let mut runner = Self {
             number,
             is_retired: false,
-            server: None,
-            server_failure: Arc::default(),
             orders: match rule.trigger {
                 Trigger::Verdicts => Orders::new(policy.queue_depth, policy.delivers_all),
                 Trigger::Incidents(_) => Orders::new(QUEUED_NOTICES, true),
@@ -117,17 +128,12 @@ impl RuleRunner {
             running: 0,
             rule: rule.clone(),
             journal: Journal::new(shared),
-            rule_targets: Arc::default(),
+            role: Role::of(&rule),
             leads: false,
-            backup: Backup::default(),
-            is_cut_off: false,
             last_error: None,
             undelivered: None,
             last_host: Arc::default(),
             last_line: None,
-            verdicts: VerdictWatch::new(&rule),
-            notices: Notices::default(),
-            renewed: Arc::default(),
         };
         runner.follow(rule, Moment(0));
         runner
@@ -139,7 +145,9 @@ impl RuleRunner {
             self.undelivered = None;
         }
         self.rule = rule;
-        self.verdicts.reconsider();
+        if let Some(verdicts) = self.role.verdicts_mut() {
+            verdicts.reconsider();
+        }
         if let Some(webhook) = self.rule.action.webhook() {
             let repeats_ends = self.refreshes_alerts();
             // What a dry run has logged is still owed after a restart without it.
@@ -159,9 +167,12 @@ impl RuleRunner {
             return RuleTargets::default();
         }
         self.take_over(now);
-        let last = self.verdicts.targets().unwrap_or_default();
+        let Some(verdicts) = self.role.verdicts() else {
+            return RuleTargets::default();
+        };
+        let last = verdicts.targets().unwrap_or_default();
         RuleTargets {
-            active: self.verdicts.active().clone(),
+            active: verdicts.active().clone(),
             unheard: last.unheard.clone(),
             ..RuleTargets::default()
         }
@@ -169,8 +180,38 @@ impl RuleRunner {
 
     /// Suspends the rule.
     pub fn pause(&mut self) {
-        self.verdicts.pause();
-        self.rule_targets.store(None);
+        if let Some(verdicts) = self.role.verdicts_mut() {
+            verdicts.pause();
+        }
+        if let Some(server) = self.role.server() {
+            server.targets.store(None);
+        }
+    }
+
+    /// Returns whether it answers queries or writes a file, which it does on every monitor.
+    pub fn serves(&self) -> bool {
+        self.role.server().is_some_and(Server::is_started)
+    }
+
+    /// Sets this monitor's place among the followers that step in for the leader, if it has one.
+    pub fn set_backup_place(&mut self, place: Option<u32>) {
+        let may_step_in = self.rule.may_repeat() && !self.is_retired;
+        if let Role::Incidents(watch) = &mut self.role {
+            watch.backup.place = if may_step_in { place } else { None };
+            self.leads &= watch.backup.place.is_none();
+        }
+    }
+
+    /// Returns whether this monitor only sends what the leader has not delivered.
+    pub fn is_backup(&self) -> bool {
+        matches!(&self.role, Role::Incidents(watch) if watch.backup.place.is_some())
+    }
+
+    /// Notes whether this monitor hears too few others to know what they have sent.
+    pub fn set_cut_off(&mut self, is_cut_off: bool) {
+        if let Role::Incidents(watch) = &mut self.role {
+            watch.is_cut_off = is_cut_off;
+        }
     }
 
     /// Returns whether it can continue with another rule in place of its own: one that does the same. A server keeps its rule.
@@ -180,27 +221,15 @@ impl RuleRunner {
             && own.action.begins_as(&rule.action)
             && discriminant(&own.trigger) == discriminant(&rule.trigger)
             && own.dry_run == rule.dry_run;
-        does_same && (self.server.is_none() || **own == *rule)
-    }
-
-    /// Notifies its server, which outlives the rule, that all actions have ended.
-    pub fn release(&self) {
-        if self.rule_targets.load().is_none() {
-            let released = RuleTargets { is_removed: true, ..RuleTargets::default() };
-            self.rule_targets.store(Some(Arc::new(released)));
-        }
-    }
-
-    /// Returns whether its server still has something to do for a rule that was removed.
-    pub fn is_served(&self) -> bool {
-        let server = self.server.as_ref();
-        server.is_some_and(|AbortOnDrop(task)| !task.is_finished())
+        does_same && (!self.serves() || **own == *rule)
     }
 
     /// Ends all actions, because the rule was removed.
     pub fn retire(&mut self, overview: &Overview<'_>, now: Moment) {
         self.is_retired = true;
-        self.rule_targets.store(None);
+        if let Some(server) = self.role.server() {
+            server.targets.store(None);
+        }
         self.journal.forget(&self.rule, now);
         let started: Vec<_> =
             self.orders.started().filter_map(|event| event.incident.clone()).collect();
@@ -210,11 +239,13 @@ impl RuleRunner {
             notice.report.summary.insert_str(0, "no longer reported by this rule: ");
             writer.add(incident_event(&self.rule.name, ActionPhase::End, notice.report, false));
         }
-        self.verdicts.record_end(&self.rule, overview);
-        for subject in std::mem::replace(&mut self.verdicts, VerdictWatch::new(&self.rule)).active()
-        {
-            if !subject.target().group.is_empty() {
-                writer.order(overview, subject, ActionPhase::End, None);
+        if let Some(verdicts) = self.role.verdicts_mut() {
+            verdicts.record_end(&self.rule, overview);
+            let last = std::mem::replace(verdicts, VerdictWatch::new(&self.rule));
+            for subject in last.active() {
+                if !subject.target().group.is_empty() {
+                    writer.order(overview, subject, ActionPhase::End, None);
+                }
             }
         }
         self.share(now);
@@ -222,29 +253,29 @@ impl RuleRunner {
 
     /// Returns how many targets it acts on, how many of these wait for it, and how many each limit skips.
     pub fn figures(&self, overview: &Overview<'_>) -> [usize; 5] {
-        if self.rule.trigger != Trigger::Verdicts {
+        let Some(verdicts) = self.role.verdicts() else {
             return [self.orders.started().count(), self.orders.waiting().count(), 0, 0, 0];
-        }
-        let [share, rate, none_up] = self.verdicts.skipped();
+        };
+        let [share, rate, none_up] = verdicts.skipped();
         // Waiting for the end of a maintenance, or for a flapping host to settle, needs no attention.
         let waiting = self.orders.waiting().filter(|subject| {
             let newest = self.orders.newest(subject);
             newest.is_some_and(|order| order.action == ActionPhase::End)
                 || overview.find(subject).is_some_and(|known| self.rule.may_begin(&known))
         });
-        [self.verdicts.active().len(), waiting.count(), share, rate, none_up]
+        [verdicts.active().len(), waiting.count(), share, rate, none_up]
     }
 
     /// Returns a sentence for each of its limits that holds an action back.
     pub fn limit_notes(&self) -> &[String] {
-        &self.verdicts.limit_notes
+        self.role.verdicts().map_or(&[], |verdicts| &verdicts.limit_notes)
     }
 
     /// Says why a rule on verdicts cannot act at the moment. A pager that fails is a fault of the
     /// monitor instead.
     pub fn failure_note(&self) -> Option<String> {
         let name = &self.rule.name;
-        if let Some(error) = self.server_failure.load_full() {
+        if let Some(error) = self.role.server().and_then(|server| server.failure.load_full()) {
             return Some(format!("action {name} is failing: {error}"));
         }
         let is_retried = self.leads && self.orders.waiting().next().is_some();
@@ -266,7 +297,9 @@ impl RuleRunner {
     ) -> usize {
         self.take_over(now);
         let rule = &*self.rule;
-        let verdicts = &mut self.verdicts;
+        let Some(verdicts) = self.role.verdicts_mut() else {
+            return 0;
+        };
         let wait = self.leads.then(|| self.journal.wait(rule));
         let seen = RuleVerdicts { rule, overview, now };
         let Some(decision) = verdicts.decide(seen, &self.orders, wait, observation) else {
@@ -280,9 +313,9 @@ impl RuleRunner {
             let from = origins.get(subject).copied();
             writer.order(overview, subject, ActionPhase::Start, from);
         }
+        let is_new_fleet = verdicts.renew(&overview.fleet);
         let active = verdicts.active();
-        if !Arc::ptr_eq(&self.renewed, &overview.fleet) {
-            self.renewed = overview.fleet.clone();
+        if is_new_fleet {
             for subject in active {
                 writer.renew(overview, subject);
             }
@@ -292,7 +325,9 @@ impl RuleRunner {
                 writer.follow(overview, subject);
             }
         }
-        self.rule_targets.store(verdicts.targets());
+        if let Role::Balancer(verdicts, server) = &self.role {
+            server.targets.store(verdicts.targets());
+        }
         let dropped = writer.dropped;
         self.share(now);
         dropped
@@ -300,61 +335,27 @@ impl RuleRunner {
 
     /// Decides at `now` which incidents to report, unless the monitor `is_catching_up` with its cluster. Returns how many messages
     /// were dropped because too many wait.
-    pub fn poll_incidents(
-        &mut self,
-        severities: &[Severity],
-        live: &Live,
-        is_catching_up: bool,
-        now: Moment,
-    ) -> usize {
+    pub fn poll_incidents(&mut self, live: &Live, is_catching_up: bool, now: Moment) -> usize {
         self.take_over(now);
+        let Role::Incidents(watch) = &mut self.role else {
+            return 0;
+        };
         if is_catching_up {
-            self.notices.interrupt(now);
+            watch.notices.interrupt(now);
             return 0;
         }
-        let board = &live.incidents;
-        let incidents = live.incidents.current();
-        let handovers = &mut self.notices.handovers;
-        let fleet = live.whole_fleet();
-        handovers.follow(&self.rule, severities, &incidents, &self.orders, &fleet, now);
-        self.journal.show_continued(&self.rule, handovers.continued());
-        let mut due = self.notices.due(&self.rule, severities, &incidents, &self.orders, now);
-        // The tracker may lack an incident's hosts, or may not have taken in its end yet.
-        due.retain(|event| match event.action {
-            ActionPhase::Start => {
-                !self.journal.is_final(event) && !board.has_ended_elsewhere(&event.target)
-            }
-            ActionPhase::End => event.is_final() || !board.is_open_elsewhere(&event.target),
-        });
-        due.retain(|event| !self.is_cut_off || is_about_quorum(event));
-        if !self.leads {
-            due = self.backup.take(due, &self.orders, |id| board.first_heard(id), now);
-        }
-        let mut dropped = 0;
-        for mut event in due {
-            add_tried(&mut event, live);
-            if self.rule.sends_output {
-                add_output(&mut event, live);
-            }
-            let subject = event.subject();
-            if event.action == ActionPhase::End && event.to == State::Up.into() {
-                self.orders
-                    .cancel_starts(&subject, |orders| self.rule.recovery_cancels_start(orders));
-            }
-            let mut writer = OrderWriter::new(&self.rule, &mut self.orders, now);
-            writer.add(event);
-            dropped += writer.dropped;
-            if !self.leads || self.is_cut_off {
-                // Or else the leader would send it too.
-                self.journal.withhold(&mut self.orders, &subject);
-            }
-        }
+        let journal = &mut self.journal;
+        let dropped = watch.queue(&self.rule, &mut self.orders, journal, live, self.leads, now);
         self.share(now);
         dropped
     }
 
     fn take_over(&mut self, now: Moment) {
-        let adopt = |subject, since| self.verdicts.take_over(subject, since, now);
+        let adopt = |subject, since| {
+            if let Some(verdicts) = self.role.verdicts_mut() {
+                verdicts.take_over(subject, since, now);
+            }
+        };
         self.journal.pull(&self.rule, &mut self.orders, now, adopt);
         if self.orders.take_rescued() {
             self.undelivered = None;
@@ -392,7 +393,7 @@ impl RuleRunner {
     /// subject while a retired rule `is_ending` its own.
     pub fn start(
         &mut self,
-        term: Option<Term>,
+        term: Term,
         most: usize,
         overview: &Overview<'_>,
         observation: &Observation,
@@ -401,28 +402,28 @@ impl RuleRunner {
     ) -> Vec<Vec<ActionEvent>> {
         // The rule must have been evaluated once since this monitor became the leader.
         let leads = self.leads || self.is_retired;
-        let Some(term) = term.filter(|_| leads || self.backup.place.is_some()) else {
+        if !leads && !self.is_backup() {
             return Vec::new();
-        };
+        }
         self.take_over_notices(now);
         let wait = self.journal.wait(&self.rule);
         let rule = &*self.rule;
-        let verdicts = &self.verdicts;
+        let role = &self.role;
         let still_holds = |event: &ActionEvent| {
+            let holds = |verdicts: &VerdictWatch| {
+                verdicts.still_holds(rule, wait, event, overview, observation, now)
+            };
             !is_ending(&event.subject())
-                && (event.incident.is_some()
-                    || verdicts.still_holds(rule, wait, event, overview, observation, now))
+                && (event.incident.is_some() || role.verdicts().is_some_and(holds))
+        };
+        let may_start = |orders: &TargetOrders| {
+            let may_send = match role {
+                Role::Incidents(watch) => watch.may_send(rule, orders, leads, now),
+                Role::Command(_) | Role::Balancer(..) => true,
+            };
+            may_send && may_start(orders, still_holds)
         };
         let room = most.min(MAX_CONCURRENT - self.running);
-        let may_start = |orders: &TargetOrders| {
-            let is_needless = self.notices.is_recovering(&orders.newest.target)
-                && orders.newest.action == ActionPhase::Start
-                && rule.recovery_cancels_start(orders);
-            (!self.is_cut_off || is_about_quorum(&orders.newest))
-                && !is_needless
-                && (leads || self.backup.may_send(orders, now))
-                && may_start(orders, still_holds)
-        };
         let format = rule.action.format();
         let messages = self.orders.start_messages(room, may_start, format, now);
         self.hand_out(messages, term)
@@ -431,11 +432,8 @@ impl RuleRunner {
     /// Returns up to `most` messages that only repeat open alerts, for a leader whose actions are suspended. Alertmanager would
     /// otherwise lose an alert at its restart, and resolve it after a day.
     pub fn refresh(&mut self, term: Term, most: usize, now: Moment) -> Vec<Vec<ActionEvent>> {
-        if !self.refreshes_alerts()
-            || self.is_retired
-            || self.is_cut_off
-            || self.backup.place.is_some()
-        {
+        let is_cut_off = matches!(&self.role, Role::Incidents(watch) if watch.is_cut_off);
+        if !self.refreshes_alerts() || self.is_retired || is_cut_off || self.is_backup() {
             return Vec::new();
         }
         self.take_over(now);
@@ -471,7 +469,10 @@ impl RuleRunner {
     ) -> Vec<OrderFate> {
         self.take_over_notices(now);
         self.running -= 1;
-        let result = result.map_err(|kind| self.backup.classify(kind));
+        let result = match &self.role {
+            Role::Incidents(watch) => result.map_err(|kind| watch.backup.classify(kind)),
+            Role::Command(_) | Role::Balancer(..) => result,
+        };
         let repeat = self.rule.repeat.filter(|_| !self.rule.dry_run);
         self.orders.count_message(result);
         let finish = |subject| self.orders.finish(subject, result, repeat, jitter, now);
@@ -479,11 +480,6 @@ impl RuleRunner {
         self.share(now);
         fates
     }
-}
-
-fn is_about_quorum(event: &ActionEvent) -> bool {
-    let quorum = IncidentScope::Unwatched(Finding::QUORUM.to_owned()).to_string();
-    event.incident.as_ref().is_some_and(|notice| notice.report.scope == quorum)
 }
 
 #[cfg(test)]

@@ -130,10 +130,10 @@ impl Pool {
     /// Replaces the rule as a reload does.
     pub fn replace_rule(&mut self, rule: ActionRule) {
         let last = &mut self.actor.runner;
-        let verdicts = last.verdicts.successor(&last.rule, &rule);
+        let verdicts = last.role.verdicts_mut().unwrap().successor(&last.rule, &rule);
         last.retire(&self.actor.live.overview(), self.now);
         self.actor.runner = RuleRunner::new(1, rule.into(), Arc::default());
-        self.actor.runner.verdicts = verdicts;
+        *self.actor.runner.role.verdicts_mut().unwrap() = verdicts;
         self.actor.runner.leads = true;
     }
 
@@ -217,7 +217,7 @@ impl Pool {
     }
 
     pub fn targets(&self) -> Arc<RuleTargets> {
-        self.actor.runner.rule_targets.load_full().unwrap()
+        self.actor.runner.role.server().unwrap().targets.load_full().unwrap()
     }
 
     /// Returns what HAProxy is told about a host.

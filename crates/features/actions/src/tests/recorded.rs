@@ -18,7 +18,7 @@ fn steps(pool: &Pool, number: u32) -> Vec<ActionStep> {
 
 fn effects(pool: &Pool, number: u32) -> Vec<String> {
     let board = ActionBoard::of(&pool.actor.live);
-    let rule = &pool.actor.runner.verdicts.effects;
+    let rule = &pool.actor.runner.role.verdicts().unwrap().effects;
     board.effects.store(Vec::from_iter(rule.clone()).into());
     let effects = board.effects_on(&host(number), |_| None).into_iter();
     effects.map(|effect| effect.text).collect()

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use heartprobe_incidents::Incident;
+use heartprobe_incidents::{Incident, Severity};
 use heartprobe_live::{snapshot::Live, testing::incident};
 use heartprobe_rows::table::Table;
 use heartprobe_time::BootTime;
@@ -88,10 +88,10 @@ impl Leader {
         self.now = self.now + 1_000_000_000;
         let runner = &mut self.runner;
         let now = self.now;
-        runner.poll_incidents(&Severity::ALL, &self.live, false, now);
+        runner.poll_incidents(&self.live, false, now);
         let overview = self.live.overview();
         let observation = Observation::default();
-        runner.start(Some(TERM), most, &overview, &observation, |_| false, now)
+        runner.start(TERM, most, &overview, &observation, |_| false, now)
     }
 
     /// Answers messages, and returns their orders as text.
@@ -337,15 +337,14 @@ fn figures_from_before_a_gap_are_no_update() {
     second.show([sized("a", 60)]);
     assert_eq!(second.run(9, Ok(())), ["update 60"]);
     first.hear(&second);
-    first.runner.poll_incidents(&Severity::ALL, &first.live, true, first.now);
+    first.runner.poll_incidents(&first.live, true, first.now);
     assert!(first.run(9, Ok(())).is_empty());
 }
 
 impl Leader {
     fn follower(&self) -> Self {
         let mut follower = self.successor(pagerduty("key"));
-        follower.runner.leads = false;
-        follower.runner.backup.place = Some(0);
+        follower.runner.set_backup_place(Some(0));
         follower
     }
 

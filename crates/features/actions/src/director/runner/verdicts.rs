@@ -32,6 +32,8 @@ enum Decider {
 pub struct VerdictWatch {
     decider: Decider,
     fleet: Arc<Fleet>,
+    /// The fleet with which the orders agree, see [`Self::renew`].
+    renewed: Arc<Fleet>,
     /// `None` if the rule has changed.
     coverage: Option<RuleCoverage>,
     /// The groups that have reached `at_most`, each with whether none of its hosts is up.
@@ -56,6 +58,7 @@ impl VerdictWatch {
                 Decider::Command(Box::default())
             },
             fleet: Arc::default(),
+            renewed: Arc::default(),
             coverage: None,
             full: BTreeMap::new(),
             skipped: [0; 3],
@@ -99,6 +102,11 @@ impl VerdictWatch {
 
     pub const fn skipped(&self) -> [usize; 3] {
         self.skipped
+    }
+
+    /// Returns whether the orders have yet to be compared with this fleet, and notes that they are.
+    pub fn renew(&mut self, fleet: &Arc<Fleet>) -> bool {
+        !Arc::ptr_eq(&std::mem::replace(&mut self.renewed, fleet.clone()), fleet)
     }
 
     /// Has the next poll start afresh, because the rule has changed.

@@ -1,0 +1,103 @@
+//! Decides which messages a rule with `trigger: incidents` queues, and which this monitor sends.
+
+use heartprobe_incidents::{Finding, IncidentScope};
+use heartprobe_live::snapshot::Live;
+use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::State;
+
+use super::{backup::Backup, journal::Journal, writer::OrderWriter};
+use crate::{
+    ActionEvent, ActionPhase, ActionRule, Orders, Trigger,
+    decision::notices::{Notices, add_output, add_tried},
+    orders::shared_orders::TargetOrders,
+};
+
+/// What a pager, or a command for the incidents of certain hosts, knows besides its orders.
+#[derive(Default)]
+pub struct IncidentWatch {
+    pub notices: Notices,
+    /// What it sends in place of the leader.
+    pub backup: Backup,
+    /// Whether it may report nothing but the loss of the quorum.
+    pub is_cut_off: bool,
+}
+
+impl IncidentWatch {
+    /// Queues the messages that are due at `now`. Returns how many were dropped because too many
+    /// wait.
+    pub fn queue(
+        &mut self,
+        rule: &ActionRule,
+        orders: &mut Orders,
+        journal: &mut Journal,
+        live: &Live,
+        leads: bool,
+        now: Moment,
+    ) -> usize {
+        let Trigger::Incidents(severities) = &rule.trigger else {
+            return 0;
+        };
+        let board = &live.incidents;
+        let incidents = board.current();
+        let handovers = &mut self.notices.handovers;
+        handovers.follow(rule, severities, &incidents, orders, &live.whole_fleet(), now);
+        journal.show_continued(rule, handovers.continued());
+        let mut due = self.notices.due(rule, severities, &incidents, orders, now);
+        // The tracker may lack an incident's hosts, or may not have taken in its end yet.
+        due.retain(|event| match event.action {
+            ActionPhase::Start => {
+                !journal.is_final(event) && !board.has_ended_elsewhere(&event.target)
+            }
+            ActionPhase::End => event.is_final() || !board.is_open_elsewhere(&event.target),
+        });
+        due.retain(|event| self.may_report(event));
+        if !leads {
+            due = self.backup.take(due, orders, |id| board.first_heard(id), now);
+        }
+        let mut dropped = 0;
+        for mut event in due {
+            add_tried(&mut event, live);
+            if rule.sends_output {
+                add_output(&mut event, live);
+            }
+            let subject = event.subject();
+            if event.action == ActionPhase::End && event.to == State::Up.into() {
+                orders.cancel_starts(&subject, |orders| rule.recovery_cancels_start(orders));
+            }
+            let mut writer = OrderWriter::new(rule, orders, now);
+            writer.add(event);
+            dropped += writer.dropped;
+            if !leads || self.is_cut_off {
+                // Or else the leader would send it too.
+                journal.withhold(orders, &subject);
+            }
+        }
+        dropped
+    }
+
+    /// Returns whether this monitor may send the next of these orders at `now`.
+    pub fn may_send(
+        &self,
+        rule: &ActionRule,
+        orders: &TargetOrders,
+        leads: bool,
+        now: Moment,
+    ) -> bool {
+        let is_needless = self.notices.is_recovering(&orders.newest.target)
+            && orders.newest.action == ActionPhase::Start
+            && rule.recovery_cancels_start(orders);
+        self.may_report(&orders.newest)
+            && !is_needless
+            && (leads || self.backup.may_send(orders, now))
+    }
+
+    fn may_report(&self, event: &ActionEvent) -> bool {
+        !self.is_cut_off || is_about(event, Finding::QUORUM)
+    }
+}
+
+/// Returns whether a message is about this fault of the monitor.
+fn is_about(event: &ActionEvent, fault: &str) -> bool {
+    let scope = IncidentScope::Unwatched(fault.to_owned()).to_string();
+    event.incident.as_ref().is_some_and(|notice| notice.report.scope == scope)
+}
