@@ -8,6 +8,7 @@ mod health;
 pub mod incidents;
 mod maintenance;
 mod notifications;
+mod pagers;
 mod service_guide;
 pub mod silence;
 mod watchdog;

@@ -23,7 +23,7 @@ pub use self::scheduled::Urgency;
 use crate::{
     ActionEvent, ActionPhase, MessageFormat,
     orders::{
-        delivery::FailureKind,
+        delivery::{Failure, FailureKind},
         shared_orders::{AdminState, ReceiverId, TargetOrders},
     },
 };
@@ -391,6 +391,7 @@ impl Orders {
         }
         waiting.pop_front();
         scheduled.attempts = 0;
+        scheduled.failed = None;
         scheduled.has_changed = true;
         scheduled.due = if waiting.is_empty() { repetition(repeat, now) } else { now };
         scheduled.orders.has_failed &= !scheduled.orders.waiting.is_empty();
@@ -421,6 +422,20 @@ impl Orders {
             scheduled.is_inherited = false;
             scheduled.orders.operator_state = state;
         }
+    }
+
+    /// Records why the running order has reached nobody, or that it has reached somebody. Call it
+    /// before [`Orders::finish`].
+    pub(crate) fn set_failure(&mut self, subject: &Subject, failure: Option<&Failure>) {
+        if let Some(scheduled) = self.all.get_mut(subject) {
+            scheduled.failed =
+                failure.map(|failure| (scheduled.next().id.clone(), failure.clone()));
+        }
+    }
+
+    /// Returns the orders that wait after a failed attempt, each with its own failure.
+    pub(crate) fn failures(&self) -> impl Iterator<Item = (&ActionEvent, &Failure)> {
+        self.all.values().filter_map(|scheduled| Some((scheduled.next(), scheduled.failure()?)))
     }
 
     /// Returns the newest order for a target.

@@ -95,7 +95,7 @@ impl Actor {
         for event in &started {
             let result =
                 succeeded.then_some(()).ok_or(crate::orders::delivery::FailureKind::Transient);
-            self.runner.finish(&[event.subject()], result, 1.0, now);
+            self.runner.finish(&[event.subject()], result.map_err(Into::into), 1.0, now);
         }
         started
     }

@@ -39,7 +39,7 @@ pub(super) struct Attempts<'a> {
     /// The hosts whose latest attempt has failed.
     failing: HashSet<&'a TargetId>,
     error: Option<&'a str>,
-    /// The last line of the latest run that is over.
+    /// The last line of the run that had this error, or else of the latest run that is over.
     output: Option<&'a str>,
     /// The different last lines of all runs that are over.
     outputs: HashSet<Option<&'a str>>,
@@ -124,8 +124,11 @@ impl<'a> Attempts<'a> {
     }
 
     fn add_output(&mut self, record: &'a ActionRecord) {
-        self.output = record.output.as_deref();
-        self.outputs.insert(self.output);
+        let output = record.output.as_deref();
+        if record.step == ActionStep::Failed || self.error.is_none() {
+            self.output = output;
+        }
+        self.outputs.insert(output);
     }
 
     /// Returns whether a drain has not worked, or any attempt of another action has failed.

@@ -14,7 +14,11 @@ use crate::{
     decision::permission::Mandate,
     director::runner::RuleRunner,
     history::recorder::RuleRecorder,
-    orders::{OrderFate, delivery::FailureKind, shared_orders::AdminState},
+    orders::{
+        OrderFate,
+        delivery::{Failure, FailureKind},
+        shared_orders::AdminState,
+    },
 };
 
 /// Why an order is dropped without a request.
@@ -151,8 +155,8 @@ impl Director {
         {
             has_pager = true;
             if is_led_elsewhere {
-                runner.undelivered = None;
-            } else if let Some(error) = &runner.undelivered {
+                runner.forget_lost();
+            } else if let Some(error) = runner.undelivered() {
                 fault = Some(format!("action {} cannot notify: {error}", runner.rule.name));
             }
         }
@@ -180,10 +184,13 @@ impl Director {
         if let Some(pace) = webhook(runner).and_then(|hook| self.paces.get_mut(&hook.receiver())) {
             pace.finish(outcome, now);
         }
-        runner.undelivered = why_undelivered(result).map(str::to_owned);
-        runner.last_line = finished.last_line.clone().filter(|line| !line.is_empty());
-        runner.last_host = subjects[0].target().target.clone();
-        let fates = runner.finish(subjects, outcome, jitter, now);
+        let failure = |error: &DeliveryError| Failure {
+            kind: error.kind,
+            error: error.without_quote().to_owned(),
+            last_line: finished.last_line.clone().filter(|line| !line.is_empty()),
+        };
+        let fates =
+            runner.finish(subjects, result.as_ref().map(drop).map_err(failure), jitter, now);
         for (subject, fate) in subjects.iter().zip(fates) {
             self.metrics.count(&runner.rule.name, fate.name(), 1);
             let error = result.as_ref().err().map(ToString::to_string);

@@ -30,7 +30,7 @@ use crate::{
     kinds::rule_targets::RuleTargets,
     orders::{
         OrderFate,
-        delivery::FailureKind,
+        delivery::{Failure, FailureKind},
         may_start,
         shared_orders::{ReceiverId, SharedOrders, TargetOrders},
     },
@@ -63,12 +63,6 @@ pub struct RuleRunner {
     pub leads: bool,
     /// The last error, which is logged only once.
     pub last_error: Option<String>,
-    /// Why the last message reached nobody.
-    pub undelivered: Option<String>,
-    /// The host of the last delivery.
-    pub last_host: Arc<str>,
-    /// What its command printed last, with `show_output`.
-    pub last_line: Option<String>,
 }
 
 /// What a rule is for, with the state that only this role needs.
@@ -131,9 +125,6 @@ impl RuleRunner {
             role: Role::of(&rule),
             leads: false,
             last_error: None,
-            undelivered: None,
-            last_host: Arc::default(),
-            last_line: None,
         };
         runner.follow(rule, Moment(0));
         runner
@@ -142,7 +133,7 @@ impl RuleRunner {
     /// Continues at `now` with the rule of a new configuration, see [`Self::may_follow`].
     pub fn follow(&mut self, rule: Arc<ActionRule>, now: Moment) {
         if self.rule != rule {
-            self.undelivered = None;
+            self.forget_lost();
         }
         self.rule = rule;
         if let Some(verdicts) = self.role.verdicts_mut() {
@@ -278,13 +269,33 @@ impl RuleRunner {
         if let Some(error) = self.role.server().and_then(|server| server.failure.load_full()) {
             return Some(format!("action {name} is failing: {error}"));
         }
-        let is_retried = self.leads && self.orders.waiting().next().is_some();
-        let host = &self.last_host;
-        let error = self.undelivered.as_ref()?;
-        let line = self.last_line.as_ref().map(|line| format!(" ({line})"));
-        let line = line.unwrap_or_default();
-        (is_retried && self.rule.trigger == Trigger::Verdicts)
-            .then(|| format!("action {name} is failing for {host}: {error}{line}"))
+        if !self.leads || self.rule.trigger != Trigger::Verdicts {
+            return None;
+        }
+        let mut failures = self.orders.failures();
+        let (order, Failure { error, last_line, .. }) = failures.next()?;
+        let host = &order.target;
+        let line = last_line.as_ref().map(|line| format!(" ({line})")).unwrap_or_default();
+        let others = match failures.count() {
+            0 => String::new(),
+            count => format!(", and for {count} more"),
+        };
+        Some(format!("action {name} is failing for {host}: {error}{line}{others}"))
+    }
+
+    /// Says why a rule on incidents cannot notify at the moment.
+    pub fn undelivered(&self) -> Option<&str> {
+        match &self.role {
+            Role::Incidents(watch) => watch.undelivered(&self.orders),
+            Role::Command(_) | Role::Balancer(..) => None,
+        }
+    }
+
+    /// Forgets that a message was dropped, because that says nothing about the next one any more.
+    pub fn forget_lost(&mut self) {
+        if let Role::Incidents(watch) = &mut self.role {
+            watch.lost = None;
+        }
     }
 
     /// Decides at `now` which targets to act on. Returns how many orders were dropped because too many wait.
@@ -358,7 +369,7 @@ impl RuleRunner {
         };
         self.journal.pull(&self.rule, &mut self.orders, now, adopt);
         if self.orders.take_rescued() {
-            self.undelivered = None;
+            self.forget_lost();
         }
     }
 
@@ -463,20 +474,36 @@ impl RuleRunner {
     pub fn finish(
         &mut self,
         subjects: &[Subject],
-        result: Result<(), FailureKind>,
+        result: Result<(), Failure>,
         jitter: f64,
         now: Moment,
     ) -> Vec<OrderFate> {
         self.take_over_notices(now);
         self.running -= 1;
-        let result = match &self.role {
-            Role::Incidents(watch) => result.map_err(|kind| watch.backup.classify(kind)),
-            Role::Command(_) | Role::Balancer(..) => result,
-        };
-        let repeat = self.rule.repeat.filter(|_| !self.rule.dry_run);
-        self.orders.count_message(result);
-        let finish = |subject| self.orders.finish(subject, result, repeat, jitter, now);
-        let fates = subjects.iter().map(finish).collect();
+        let mut outcome = result.as_ref().map(drop).map_err(|failure| failure.kind);
+        let failure = result.err().filter(|failure| failure.kind != FailureKind::Partial);
+        if let Role::Incidents(watch) = &self.role {
+            outcome = outcome.map_err(|kind| watch.backup.classify(kind));
+        }
+        if failure.is_none() {
+            self.forget_lost();
+        }
+        let repeat = if self.rule.dry_run { None } else { self.rule.repeat };
+        self.orders.count_message(outcome);
+        let mut fates = Vec::new();
+        for subject in subjects {
+            let is_evidence = self.orders.newest(subject).is_some_and(incidents::is_evidence);
+            self.orders.set_failure(subject, failure.as_ref());
+            let fate = self.orders.finish(subject, outcome, repeat, jitter, now);
+            if let Role::Incidents(watch) = &mut self.role
+                && let Some(failure) = &failure
+                && fate != OrderFate::Failed
+                && is_evidence
+            {
+                watch.lost = Some(failure.error.clone());
+            }
+            fates.push(fate);
+        }
         self.share(now);
         fates
     }

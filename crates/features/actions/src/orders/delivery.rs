@@ -33,6 +33,23 @@ pub struct DeliveryError {
     quote: String,
 }
 
+/// A failed attempt as it is kept with its order, and shown to readers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Failure {
+    pub kind: FailureKind,
+    /// The error, without the receiver's own words.
+    pub error: String,
+    /// The last line of a command with `show_output`.
+    pub last_line: Option<String>,
+}
+
+#[cfg(test)]
+impl From<FailureKind> for Failure {
+    fn from(kind: FailureKind) -> Self {
+        Self { kind, error: format!("{kind:?}"), last_line: None }
+    }
+}
+
 /// What follows from a failed attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailureKind {

@@ -7,7 +7,10 @@ use heartprobe_time::Moment;
 
 use crate::{
     ActionEvent, ActionPhase,
-    orders::shared_orders::{ReceiverId, TargetOrders},
+    orders::{
+        delivery::Failure,
+        shared_orders::{ReceiverId, TargetOrders},
+    },
 };
 
 /// The priority of an order; the lowest value is sent first. Ties go to the oldest order, or the repetitions for a few targets
@@ -31,6 +34,8 @@ pub struct ScheduledOrders {
     pub due: Moment,
     /// The failed attempts of the first pending order.
     pub attempts: u32,
+    /// The id of the order whose last attempt reached nobody, and why.
+    pub failed: Option<(String, Failure)>,
     /// Whether it is being carried out.
     pub is_running: bool,
     /// Whether the action may have started, possibly on another monitor or before a restart.
@@ -60,6 +65,7 @@ impl ScheduledOrders {
             orders,
             due,
             attempts: 0,
+            failed: None,
             is_running: false,
             has_begun: false,
             is_inherited: false,
@@ -76,6 +82,12 @@ impl ScheduledOrders {
     /// Returns the order that is carried out next.
     pub fn next(&self) -> &ActionEvent {
         self.orders.waiting.front().unwrap_or(&self.orders.newest)
+    }
+
+    /// Returns why the first pending order still waits, if an attempt has failed here.
+    pub fn failure(&self) -> Option<&Failure> {
+        let (id, failure) = self.failed.as_ref()?;
+        (self.orders.waiting.front()?.id == *id).then_some(failure)
     }
 
     pub fn is_due(&self, now: Moment) -> bool {

@@ -1,5 +1,6 @@
 //! Decides which messages a rule with `trigger: incidents` queues, and which this monitor sends.
 
+use heartprobe_cluster::faults::FaultSource;
 use heartprobe_incidents::{Finding, IncidentScope};
 use heartprobe_live::snapshot::Live;
 use heartprobe_time::Moment;
@@ -20,6 +21,8 @@ pub struct IncidentWatch {
     pub backup: Backup,
     /// Whether it may report nothing but the loss of the quorum.
     pub is_cut_off: bool,
+    /// Why a message was dropped, unless another has arrived since.
+    pub lost: Option<String>,
 }
 
 impl IncidentWatch {
@@ -91,9 +94,21 @@ impl IncidentWatch {
             && (leads || self.backup.may_send(orders, now))
     }
 
+    /// Returns the error of a message that waits after a failure, or else of one that was dropped.
+    pub fn undelivered<'a>(&'a self, orders: &'a Orders) -> Option<&'a str> {
+        let waiting = orders.failures().find(|(order, _)| is_evidence(order));
+        waiting.map(|(_, failure)| &*failure.error).or(self.lost.as_deref())
+    }
+
     fn may_report(&self, event: &ActionEvent) -> bool {
         !self.is_cut_off || is_about(event, Finding::QUORUM)
     }
+}
+
+/// Returns whether the failure of a message shows that its rule cannot notify. The warning that
+/// says so does not count, or it could keep itself open for ever.
+pub fn is_evidence(event: &ActionEvent) -> bool {
+    !is_about(event, FaultSource::Notifications.cause())
 }
 
 /// Returns whether a message is about this fault of the monitor.

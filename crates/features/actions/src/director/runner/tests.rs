@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use heartprobe_incidents::{Incident, Severity};
+use heartprobe_incidents::{Incident, IncidentScope, Severity};
 use heartprobe_live::{snapshot::Live, testing::incident};
 use heartprobe_rows::table::Table;
 use heartprobe_time::BootTime;
@@ -10,6 +10,7 @@ use heartprobe_time::BootTime;
 use super::*;
 use crate::{Action, RoutingKey, Webhook};
 
+mod pagers;
 mod repeats;
 
 const TERM: Term = Term { token: None, until: BootTime(u64::MAX) };
@@ -102,7 +103,7 @@ impl Leader {
     ) -> Vec<String> {
         for message in messages {
             let subjects: Vec<_> = message.iter().map(ActionEvent::subject).collect();
-            self.runner.finish(&subjects, result, 1.0, self.now);
+            self.runner.finish(&subjects, result.map_err(Into::into), 1.0, self.now);
         }
         let text = |event: &ActionEvent| {
             let notice = event.incident.as_ref().unwrap();

@@ -1,0 +1,61 @@
+//! A page arrives, and a rule that fails says so.
+
+use std::{fs, time::Duration};
+
+use heartprobe_tests::{
+    daemon::{Daemon, State, folder},
+    net::Net,
+    process::eventually,
+    require_root,
+};
+
+use super::incidents::printed;
+
+const WITHIN: Duration = Duration::from_secs(60);
+
+const FLEET: &str = "\
+defaults: {probe: icmp, interval: 250ms, timeout: 200ms, late_after: 150ms}
+groups: [{name: web, targets: [198.19.0.1, 198.19.0.2, 198.19.0.3, 198.19.0.4]}]
+";
+
+fn kill(net: &Net, address: &str) {
+    net.fleet.ip(&format!("route add blackhole {address} table local"));
+}
+
+#[test]
+fn success_for_other_hosts_neither_hides_a_failure_nor_lends_it_its_output() {
+    require_root!();
+    let net = Net::new();
+    let files = folder();
+    let script = files.path().join("restart");
+    let text = "[ $HEARTPROBE_TARGET != 198.19.0.1 ] || { echo Permission denied; exit 255; }\n\
+                sleep 5; echo restarted\n";
+    fs::write(&script, text).unwrap();
+    let config = format!(
+        "{FLEET}actions: [{{name: restart, states: [dead], at_most: 100%, \
+         command: {{start: [sh, {}], show_output: on}}}}]\n",
+        script.display()
+    );
+    let daemon = Daemon::run(&net.monitor, &config);
+    daemon.until_targets(4, "up", WITHIN);
+    for address in ["198.19.0.1", "198.19.0.2", "198.19.0.3"] {
+        kill(&net, address);
+    }
+    daemon.until_state("198.19.0.1", State::Dead);
+    daemon.until("two restarts", WITHIN, |scrape| {
+        let done = [("rule", "restart"), ("result", "done")];
+        scrape.count("heartprobe_action_orders_total", &done) == Some(2)
+    });
+    let note =
+        "action restart is failing for 198.19.0.1: sh failed: exit status: 255 (Permission denied)";
+    for _ in 0..5 {
+        let status = printed(&net.monitor, "status");
+        assert!(
+            status.contains(note) && !status.contains("255; last output: restarted"),
+            "{status}"
+        );
+        std::thread::sleep(Duration::from_millis(200));
+    }
+    let tried = "exit status: 255; last output: Permission denied";
+    assert!(eventually(WITHIN, || printed(&net.monitor, "status").contains(tried)));
+}
