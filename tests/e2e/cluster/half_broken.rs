@@ -172,6 +172,21 @@ fn leader_cannot_reach_the_pager(trial: &Trial<'_>) {
     trial.expect_page_and_recovery(4, "web");
 }
 
+/// Expects one run of a command that pages, although it fails on the leader.
+#[test]
+fn follower_runs_a_paging_command_that_fails_on_the_leader() {
+    require_root!("nft", "curl");
+    let mail = "actions:\n\
+        - {name: pager, trigger: incidents, command: {start: &mail [sh, -c, \
+           'curl -fsS -d \"{\\\"data\\\": $(cat)}\" http://127.0.0.1:9080/'], end: *mail}}\n";
+    let cluster = Cluster::new(3);
+    let trial = Trial::start(&cluster, &format!("{FAST}{mail}"));
+    filter(cluster.namespace(trial.leader), "input", "tcp dport 9080 reject with tcp reset");
+    trial.fleet.kill(&rack(4));
+    trial.expect_page_and_recovery(4, "web");
+    assert_eq!(trial.pager.with("start critical rack=r04").len(), 1, "{}", trial.logs());
+}
+
 fn leader_drops_incoming_streams(trial: &Trial<'_>) {
     filter(trial.cluster.namespace(trial.leader), "input", "tcp dport 4864 drop");
     trial.fleet.kill(&rack(4));

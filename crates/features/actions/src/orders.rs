@@ -34,8 +34,8 @@ const FIRST_RETRY: Duration = Duration::from_secs(1);
 /// The longest time between two attempts.
 const MAX_RETRY: Duration = Duration::from_mins(5);
 
-/// After so many attempts, which take some six hours, an order is given up. A webhook may be a
-/// pager, so its start is retried for as long as the outage lasts.
+/// After so many attempts, which take some six hours, an order is given up. The start of a
+/// webhook or a pager is retried for as long as the outage lasts.
 const MAX_ATTEMPTS: u32 = 100;
 
 /// The maximum number of attempts while another rule waits for these orders.
@@ -64,7 +64,7 @@ pub struct Orders {
     delivers_all: bool,
     /// After so many attempts an order is given up.
     most_attempts: u32,
-    /// The receiver of a webhook.
+    /// The receiver of a webhook or a pager.
     receiver: Option<ReceiverId>,
     /// Whether ends are repeated, too.
     repeats_ends: bool,
@@ -125,7 +125,7 @@ impl Orders {
         }
     }
 
-    /// Continues at `now` with the webhook of a new configuration, which may have corrected a key or token: failed orders are
+    /// Continues at `now` with the receiver of a new configuration, which may have corrected a key or token: failed orders are
     /// tried at once, and refused starts again.
     pub fn configure(&mut self, receiver: ReceiverId, repeats_ends: bool, now: Moment) {
         self.receiver = Some(receiver);
@@ -229,7 +229,7 @@ impl Orders {
         self.is_rescued |= is_rescue;
         if let Some(known) = self.all.get_mut(&subject)
             && orders.is_final()
-            // A command must not run twice, and would wait until this monitor leads again.
+            // A failover must not run twice, and would wait until this monitor leads again.
             && self.receiver.is_some()
             && !known.orders.is_done()
             && known

@@ -52,7 +52,7 @@ impl Receipts {
 
 fn state_of_start(orders: &TargetOrders) -> DeliveryState {
     let mut queued = orders.waiting.iter().filter_map(|one| one.incident.as_ref());
-    // Not all orders name a receiver. Those of commands never do.
+    // Not all orders name a receiver. Those of a failover never do.
     let is_accepted =
         orders.accepted_by.map_or_else(|| queued.all(|notice| notice.update), ReceiverId::is_real);
     if is_accepted {

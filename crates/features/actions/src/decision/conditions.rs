@@ -17,7 +17,7 @@ use probe_common::index::TargetIndex;
 
 use super::{observation::Observation, selection::FLAPPING_WAIT};
 use crate::{
-    Action, ActionRule, MessageFormat, ReportedState,
+    Action, ActionRule, MessageFormat, ReportedState, Trigger,
     orders::shared_orders::{ReceiverId, TargetOrders},
 };
 
@@ -101,6 +101,12 @@ impl ActionRule {
             && !(self.scope.groups.is_empty() && self.scope.labels.is_empty())
     }
 
+    /// Returns whether it is a webhook on incidents, or a command on incidents that does not
+    /// [follow hosts](Self::follows_hosts). All pagers are treated alike.
+    pub(crate) fn is_pager(&self) -> bool {
+        self.trigger != Trigger::Verdicts && !self.follows_hosts()
+    }
+
     /// Returns whether the rule, which has these severities, reports an incident.
     pub(crate) fn covers(&self, severities: &[Severity], incident: &Incident) -> bool {
         severities.contains(&incident.headline.severity) && self.selects(incident)
@@ -170,10 +176,10 @@ impl ActionRule {
         affected >= 2 * reported || has_halved && !self.follows_hosts()
     }
 
-    /// Returns whether a start must not follow the recovery of its incident. A command may restart
-    /// the hosts. A webhook still gets its first message, and Alertmanager needs the repetitions.
+    /// Returns whether a start must not follow the recovery of its incident. A failover may restart
+    /// the hosts. A pager still gets its first message, and Alertmanager needs the repetitions.
     pub(crate) fn recovery_cancels_start(&self, orders: &TargetOrders) -> bool {
-        self.action.webhook().is_none()
+        !self.is_pager()
             || orders.accepted_by.is_none_or(ReceiverId::is_real)
                 && self.action.format() != Some(&MessageFormat::Alertmanager)
     }

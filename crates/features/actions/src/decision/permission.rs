@@ -1,8 +1,8 @@
 //! What a monitor may do at a moment. Pure.
 //!
 //! The leader may be unable to reach the pager, may have `dry_run` on, or may not know of an
-//! incident. So any monitor that hears a majority also sends the webhooks of rules with `trigger:
-//! incidents`, in two cases:
+//! incident. So any monitor that hears a majority also sends the messages of
+//! [pagers](ActionRule::is_pager), in two cases:
 //!
 //! * A critical incident has opened, or a reported incident has ended, and 15 s later no monitor
 //!   has queued a message.
@@ -12,10 +12,10 @@
 //!
 //! The monitors step in 5 s apart. A message can still arrive twice, with the same incident id and
 //! `action`. A message that only waits for a slow or rate-limited receiver stays with the leader.
-//! So do all commands, because a command may be a failover.
+//! So does a command with `groups` or `labels`, because it may be a failover.
 //!
-//! That backup does not replace the stand-in. Only the stand-in runs commands for incidents, and
-//! sends tickets, while nobody leads.
+//! That backup does not replace the stand-in. Only the stand-in runs such commands, and sends
+//! warnings, while nobody leads.
 
 use heartprobe_incidents::Severity;
 use heartprobe_live::leadership::Term;
@@ -121,9 +121,9 @@ impl ActionRule {
     }
 
     /// Returns whether several monitors may send its messages, which the receiver matches by their
-    /// incident. A command may be a failover, so it stays with one monitor.
+    /// incident. A failover stays with one monitor.
     pub(crate) fn may_repeat(&self) -> bool {
-        !self.dry_run && self.trigger != Trigger::Verdicts && self.action.webhook().is_some()
+        !self.dry_run && self.is_pager()
     }
 
     /// Returns whether the rule reports critical incidents.

@@ -139,11 +139,15 @@ impl RuleRunner {
         if let Some(verdicts) = self.role.verdicts_mut() {
             verdicts.reconsider();
         }
-        if let Some(webhook) = self.rule.action.webhook() {
-            let repeats_ends = self.refreshes_alerts();
-            // What a dry run has logged is still owed after a restart without it.
-            let receiver = if self.rule.dry_run { ReceiverId::DRY_RUN } else { webhook.receiver() };
-            self.orders.configure(receiver, repeats_ends, now);
+        let webhook = self.rule.action.webhook();
+        if webhook.is_some() || self.rule.is_pager() {
+            let receiver = match webhook {
+                // What a dry run has logged is still owed after a restart without it.
+                _ if self.rule.dry_run => ReceiverId::DRY_RUN,
+                Some(webhook) => webhook.receiver(),
+                None => ReceiverId::COMMAND,
+            };
+            self.orders.configure(receiver, self.refreshes_alerts(), now);
         }
     }
 

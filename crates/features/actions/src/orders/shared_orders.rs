@@ -58,6 +58,8 @@ impl ReceiverId {
     pub const NOBODY: Self = Self(0);
     /// Stands for a start that was only logged.
     pub const DRY_RUN: Self = Self(1);
+    /// Stands for whomever a command pages. Its arguments may differ between monitors.
+    pub const COMMAND: Self = Self(2);
 
     /// Returns whether it names a receiver.
     pub const fn is_real(self) -> bool {

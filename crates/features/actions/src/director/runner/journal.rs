@@ -90,8 +90,7 @@ impl Journal {
     /// orders, though, and these need their ends.
     fn is_only_logged(&self, rule: &ActionRule, orders: &TargetOrders) -> bool {
         rule.dry_run
-            && rule.trigger != Trigger::Verdicts
-            && rule.action.webhook().is_some()
+            && rule.is_pager()
             && self
                 .shared
                 .get(&rule.name, orders.newest.subject())

@@ -31,6 +31,18 @@ fn rule(format: MessageFormat, urls: &[&str]) -> Arc<ActionRule> {
     })
 }
 
+/// Returns a command that pages.
+fn mail() -> Arc<ActionRule> {
+    ActionRule::pager("tell").into()
+}
+
+/// Returns a command for the incidents of the sample's group.
+fn failover() -> Arc<ActionRule> {
+    let mut rule = ActionRule::pager("tell");
+    rule.scope.groups = vec!["web".into()];
+    rule.into()
+}
+
 fn pagerduty(key: &str) -> MessageFormat {
     MessageFormat::PagerDuty(RoutingKey(key.into()))
 }
@@ -48,12 +60,12 @@ struct Leader {
 
 impl Leader {
     fn new(format: MessageFormat) -> Self {
+        Self::of(rule(format, &["http://a/"]))
+    }
+
+    fn of(rule: Arc<ActionRule>) -> Self {
         let live = Live::new(Table::in_memory(1).unwrap().into(), 1, 1);
-        let mut runner = RuleRunner::new(
-            0,
-            rule(format, &["http://a/"]),
-            live.extensions.board::<SharedOrders>(),
-        );
+        let mut runner = RuleRunner::new(0, rule, live.extensions.board::<SharedOrders>());
         runner.leads = true;
         Self { live, runner, now: Moment(0) }
     }
@@ -226,16 +238,17 @@ fn reminders_pause_while_all_hosts_are_back() {
 }
 
 #[test]
-fn only_the_first_message_to_a_webhook_is_retried_after_the_recovery() {
+fn only_the_first_message_of_a_pager_is_retried_after_the_recovery() {
     let failure = Err(FailureKind::Transient);
-    for (is_command, first, expected) in
-        [(true, failure, &[][..]), (false, Ok(()), &[]), (false, failure, &["start 1"])]
-    {
-        let mut leader = Leader::new(MessageFormat::Slack);
-        if is_command {
-            leader.runner = RuleRunner::new(0, ActionRule::pager("tell").into(), Arc::default());
-            leader.runner.leads = true;
-        }
+    let chat = rule(MessageFormat::Slack, &["http://a/"]);
+    for (rule, first, expected) in [
+        (failover(), failure, &[][..]),
+        (chat.clone(), Ok(()), &[]),
+        (chat, failure, &["start 1"]),
+        (mail(), Ok(()), &[]),
+        (mail(), failure, &["start 1"]),
+    ] {
+        let mut leader = Leader::of(rule);
         Arc::make_mut(&mut leader.runner.rule).repeat = Some(Duration::from_secs(100));
         leader.show([sized("a", 1)]);
         leader.run(1, first);

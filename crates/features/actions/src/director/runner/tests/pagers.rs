@@ -49,3 +49,21 @@ fn dropped_message_counts_until_another_arrives_but_the_warning_about_it_does_no
     assert_eq!(leader.run_with_bad(300, FAILED), ["start 2"]);
     assert_eq!(leader.runner.undelivered(), None);
 }
+
+#[test]
+fn command_is_retried_for_a_whole_outage_and_by_followers_unless_it_may_be_a_failover() {
+    for (rule, expected) in [(mail(), &["start 20"][..]), (failover(), &[])] {
+        let mut leader = Leader::of(rule.clone());
+        leader.show([sized("a", 20)]);
+        leader.run(1, FAILED);
+        let mut follower = Leader::of(rule);
+        follower.runner.leads = false;
+        follower.runner.set_backup_place(Some(0));
+        follower.show([sized("a", 20)]);
+        follower.hear(&leader);
+        assert_eq!(follower.run(60, Ok(())), expected);
+
+        leader.run(36_000, FAILED);
+        assert_eq!(leader.run(600, Ok(())), expected);
+    }
+}

@@ -10,9 +10,7 @@ fn command(repeat: u64) -> Arc<ActionRule> {
 impl Leader {
     /// Returns a monitor that leads from `now` on, and knows one incident.
     fn with_rule(rule: Arc<ActionRule>, now: Moment) -> Self {
-        let mut leader = Self::new(MessageFormat::Slack);
-        leader.runner = RuleRunner::new(0, rule, leader.live.extensions.board());
-        leader.runner.leads = true;
+        let mut leader = Self::of(rule);
         leader.now = now;
         leader.show([sized("a", 1)]);
         leader
