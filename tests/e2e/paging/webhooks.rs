@@ -294,6 +294,30 @@ fn changed_rule_begins_anew_only_after_its_end() {
 }
 
 #[test]
+fn page_arrives_after_its_receiver_has_refused_everything_for_a_while() {
+    require_root!();
+    let net = Net::new();
+    let host = Host::start(&net.fleet, HOST);
+    let receiver = Receiver::start(&net.monitor);
+    let (fleet, _) = CONFIG.split_once("actions").unwrap();
+    let webhook =
+        "{url: 'http://127.0.0.1:9080/', format: pagerduty, routing_key: key, secret: secret}";
+    let config =
+        format!("{fleet}actions: [{{name: page, trigger: incidents, webhook: {webhook}}}]");
+    let daemon = Daemon::run_in(folder_after(None), &net.monitor, &config);
+    daemon.until_state(HOST, State::Up);
+    receiver.now(404);
+    host.now(silent());
+    daemon.until_logged("answered 404");
+    receiver.now(410);
+    daemon.until_logged("answered 410");
+    receiver.now(200);
+    let page = poll(WITHIN, || receiver.accepted.lock().unwrap().pop());
+    let (_, page) = page.unwrap_or_else(|| panic!("no page\n{}", daemon.log()));
+    assert_eq!(page["event_action"], "trigger");
+}
+
+#[test]
 fn pagerduty_gets_open_incidents_after_a_change_of_token_or_key() {
     require_root!();
     let net = Net::new();

@@ -1,4 +1,5 @@
-//! What is to be done for each target: retried until it succeeds or is refused, and in order for each target. Pure.
+//! What is to be done for each target: retried until it succeeds or is refused, and in order for
+//! each target. The page for an open incident is retried even after a refusal. Pure.
 
 mod compat;
 mod continued;
@@ -178,11 +179,11 @@ impl Orders {
         if self.repeats_ends {
             scheduled.kept_until = now + END_REPEATED.as_nanos() as u64;
         }
-        let orders = &mut scheduled.orders;
         // A new order does not inherit the backoff of an older one.
         scheduled.due = now;
-        scheduled.attempts = 0;
+        scheduled.reset_attempts();
         scheduled.has_changed = true;
+        let orders = &mut scheduled.orders;
         orders.newest = event.clone();
         orders.waiting.push_back(event);
         let count = orders.waiting.len();
@@ -299,7 +300,10 @@ impl Orders {
         let mut used = 0;
         for scheduled in due.into_iter().filter(|due| may_start(&due.orders)) {
             let event = scheduled.next().clone();
-            let size = format.map_or(1, |format| format.size(&event));
+            let size = match format {
+                Some(format) if !scheduled.is_refused => format.size(&event),
+                _ => capacity + 1,
+            };
             let is_last = messages.len() == room;
             match messages.last_mut() {
                 Some(message) if used + size <= capacity => {
@@ -320,6 +324,13 @@ impl Orders {
             }
         }
         messages
+    }
+
+    /// Makes the orders that have failed due at `now`, because their receiver has taken another.
+    pub fn wake(&mut self, now: Moment) {
+        for scheduled in self.all.values_mut() {
+            scheduled.wake(now);
+        }
     }
 
     /// Returns the urgency of the first order that is due at `now`.
@@ -372,7 +383,12 @@ impl Orders {
         let is_outdated = std::mem::take(&mut scheduled.is_obsolete)
             || waiting.len() > self.depth
             || !self.delivers_all && waiting.len() > 1 && waiting[0].action == ActionPhase::Start;
-        if result.is_err_and(FailureKind::is_retryable)
+        // A proxy may refuse everything for a while. A newer message takes the place of this one.
+        let is_refused_page = result.is_err_and(|kind| !kind.is_retryable())
+            && is_open_page
+            && waiting.len() == 1
+            && waiting[0].incident.is_some();
+        if (is_refused_page || result.is_err_and(FailureKind::is_retryable))
             && !is_outdated
             && (scheduled.attempts + 1 < self.most_attempts || is_open_page)
         {
@@ -380,7 +396,10 @@ impl Orders {
             let longest = repeat.unwrap_or(MAX_RETRY).min(MAX_RETRY);
             scheduled.attempts += 1;
             scheduled.due = after(doubled.min(longest).mul_f64(0.5 + jitter / 2.0));
-            if is_unreached(result) && scheduled.orders.newest.incident.is_some() {
+            scheduled.is_refused = is_refused_page;
+            if is_refused_page {
+                scheduled.mark_failed();
+            } else if is_unreached(result) && scheduled.orders.newest.incident.is_some() {
                 scheduled.mark_failed();
                 // The messages in the queue would otherwise fail one timeout after the other.
                 if self.receiver.is_some() && self.failures > 1 {
@@ -390,10 +409,13 @@ impl Orders {
             return OrderFate::Failed;
         }
         waiting.pop_front();
-        scheduled.attempts = 0;
+        scheduled.due = if waiting.is_empty() { repetition(repeat, now) } else { now };
+        scheduled.reset_attempts();
         scheduled.failed = None;
         scheduled.has_changed = true;
-        scheduled.due = if waiting.is_empty() { repetition(repeat, now) } else { now };
+        if is_start && result.is_err() {
+            scheduled.promote_update();
+        }
         scheduled.orders.has_failed &= !scheduled.orders.waiting.is_empty();
         if !is_start {
             scheduled.orders.accepted_by = self.receiver.map(|_| ReceiverId::NOBODY);

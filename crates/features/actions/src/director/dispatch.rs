@@ -9,7 +9,7 @@ use heartprobe_time::Moment;
 
 use super::{Director, FinishedDelivery, webhook};
 use crate::{
-    Action, ActionEvent, DeliveryContext, DeliveryError, MessageFormat, Trigger,
+    Action, ActionEvent, DeliveryContext, DeliveryError, MessageFormat, Trigger, Webhook,
     board::ActionBoard,
     decision::permission::Mandate,
     director::runner::RuleRunner,
@@ -71,7 +71,8 @@ impl Director {
             };
             let quota = runner.rule.action.format().and_then(MessageFormat::quota);
             let pace = webhook(runner).map(|hook| self.paces.entry(hook.receiver()).or_default());
-            let is_gone = pace.as_ref().is_some_and(|pace| pace.is_gone(now));
+            let is_gone =
+                !runner.rule.is_pager() && pace.as_ref().is_some_and(|pace| pace.is_gone(now));
             let pace = pace.filter(|_| !is_gone);
             let most = match &pace {
                 // The pause of a former receiver must not hold up the rule that replaces this one.
@@ -181,7 +182,8 @@ impl Director {
                 runner.orders.set_operator_state(subject, *state);
             }
         }
-        if let Some(pace) = webhook(runner).and_then(|hook| self.paces.get_mut(&hook.receiver())) {
+        let receiver = webhook(runner).map(Webhook::receiver);
+        if let Some(pace) = receiver.and_then(|receiver| self.paces.get_mut(&receiver)) {
             pace.finish(outcome, now);
         }
         let failure = |error: &DeliveryError| Failure {
@@ -195,6 +197,12 @@ impl Director {
             self.metrics.count(&runner.rule.name, fate.name(), 1);
             let error = result.as_ref().err().map(ToString::to_string);
             log(runner, subject, fate, error);
+        }
+        if receiver.is_some() && why_undelivered(result).is_none() {
+            let others = self.runners.iter_mut().filter(|other| other.number != finished.runner);
+            for other in others.filter(|other| webhook(other).map(Webhook::receiver) == receiver) {
+                other.orders.wake(now);
+            }
         }
     }
 }

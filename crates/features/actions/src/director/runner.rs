@@ -489,9 +489,6 @@ impl RuleRunner {
         if let Role::Incidents(watch) = &self.role {
             outcome = outcome.map_err(|kind| watch.backup.classify(kind));
         }
-        if failure.is_none() {
-            self.forget_lost();
-        }
         let repeat = if self.rule.dry_run { None } else { self.rule.repeat };
         self.orders.count_message(outcome);
         let mut fates = Vec::new();
@@ -507,6 +504,13 @@ impl RuleRunner {
                 watch.lost = Some(failure.error.clone());
             }
             fates.push(fate);
+        }
+        if failure.is_none() {
+            self.forget_lost();
+            // Other commands must keep their backoff: one host's restart says nothing about another's.
+            if self.rule.is_pager() || self.rule.action.webhook().is_some() {
+                self.orders.wake(now);
+            }
         }
         self.share(now);
         fates

@@ -59,7 +59,7 @@ pub enum FailureKind {
     Throttled(Option<Duration>),
     /// A proxy got no answer from the receiver, which may be overloaded or out of its reach.
     Gateway,
-    /// This order will never succeed, but others may.
+    /// The receiver does not take this order, but may take others.
     Refused,
     /// The receiver wants no more orders.
     Gone,
@@ -122,7 +122,7 @@ impl FailureKind {
         }
     }
 
-    /// Returns whether retrying the same order can help.
+    /// Returns whether retrying the same order is likely to help. A page is retried in any case.
     pub const fn is_retryable(self) -> bool {
         !matches!(self, Self::Refused | Self::Gone)
     }

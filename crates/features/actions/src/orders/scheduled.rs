@@ -21,6 +21,8 @@ pub enum Urgency {
     Opening(Reverse<(Severity, u32)>, Moment),
     /// An update, an end, or any order about a target.
     Change(Moment),
+    /// A page that the receiver has refused.
+    Refused(Moment),
     /// A message about an incident that the receiver has had before.
     Repetition(Moment),
 }
@@ -36,6 +38,11 @@ pub struct ScheduledOrders {
     pub attempts: u32,
     /// The id of the order whose last attempt reached nobody, and why.
     pub failed: Option<(String, Failure)>,
+    /// Whether the receiver has refused that order. It then goes last and alone, because it may be
+    /// to blame, and must block no other.
+    pub is_refused: bool,
+    /// Whether a success at the receiver has lifted a refusal of it before.
+    pub was_pardoned: bool,
     /// Whether it is being carried out.
     pub is_running: bool,
     /// Whether the action may have started, possibly on another monitor or before a restart.
@@ -66,6 +73,8 @@ impl ScheduledOrders {
             due,
             attempts: 0,
             failed: None,
+            is_refused: false,
+            was_pardoned: false,
             is_running: false,
             has_begun: false,
             is_inherited: false,
@@ -90,6 +99,33 @@ impl ScheduledOrders {
         (self.orders.waiting.front()?.id == *id).then_some(failure)
     }
 
+    /// Forgets the attempts so far, because another order is next or has changed the queue.
+    pub const fn reset_attempts(&mut self) {
+        self.attempts = 0;
+        self.is_refused = false;
+        self.was_pardoned = false;
+    }
+
+    /// Makes a failed order due at `now`, because its receiver works. An order that is refused
+    /// again after that is to blame itself, and keeps its backoff from then on.
+    pub fn wake(&mut self, now: Moment) {
+        if self.is_running || self.failure().is_none() || self.is_refused && self.was_pardoned {
+            return;
+        }
+        self.was_pardoned |= std::mem::take(&mut self.is_refused);
+        self.due = self.due.min(now);
+    }
+
+    /// Makes the next message the first about its incident, if the receiver has accepted none.
+    pub fn promote_update(&mut self) {
+        if self.orders.accepted_by == Some(ReceiverId::NOBODY)
+            && let Some(notice) =
+                self.orders.waiting.front_mut().and_then(|next| next.incident.as_mut())
+        {
+            notice.update = false;
+        }
+    }
+
     pub fn is_due(&self, now: Moment) -> bool {
         !self.is_running && self.due <= now
     }
@@ -98,6 +134,7 @@ impl ScheduledOrders {
         let is_open = self.orders.newest.action == ActionPhase::Start;
         match &self.next().incident {
             Some(_) if self.orders.waiting.is_empty() => Urgency::Repetition(self.due),
+            Some(_) if self.is_refused => Urgency::Refused(self.due),
             Some(notice) if is_open && !notice.update => {
                 let report = &notice.report;
                 Urgency::Opening(Reverse((report.severity, report.affected)), self.due)

@@ -183,18 +183,14 @@ fn pagerduty_is_triggered_once() {
 }
 
 #[test]
-fn refused_start_is_sent_again_after_a_reload_or_restart() {
+fn refused_start_is_sent_at_once_after_a_reload_or_restart() {
     let mut leader = Leader::new(MessageFormat::Ntfy);
     leader.show([sized("a", 20)]);
-    assert_eq!(leader.run(200, Err(FailureKind::Refused)), ["start 20"]);
-    leader.show([sized("a", 25)]);
+    leader.run(600, Err(FailureKind::Refused));
     let mut restarted = leader.successor(MessageFormat::Ntfy);
-    assert_eq!(restarted.run(200, Ok(())), ["start 25"]);
+    assert_eq!(restarted.run(1, Ok(())), ["start 20"]);
     leader.reload();
-    assert_eq!(leader.run(200, Err(FailureKind::Refused)), ["start 25"]);
-
-    leader.show([sized("a", 50)]);
-    assert_eq!(leader.run(200, Ok(())), ["start 50"], "it is no update");
+    assert_eq!(leader.run(1, Ok(())), ["start 20"]);
     leader.reload();
     assert!(leader.run(200, Ok(())).is_empty());
     let mut restarted = leader.successor(MessageFormat::Ntfy);
@@ -432,7 +428,7 @@ fn follower_pages_once_for_an_incident_that_the_leader_lacks() {
         leader.hear(&follower);
         if result.is_err() {
             assert_eq!(leader.first_messages(), Some((0, page.clone())));
-            leader.finish(&page, result);
+            leader.finish(&page, Ok(()));
             follower.hear(&leader);
         }
         for _ in 0..2 {
