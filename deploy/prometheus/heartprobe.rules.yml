@@ -464,7 +464,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Somebody holds all actions, and may have forgotten it.
-          description: 'The monitor {{ $labels.instance }} carries out no actions.'
+          description: 'The monitor {{ $labels.instance }} carries out no actions other than pages.'
           runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobeactionsheld
 
       # Fires while the chain from pings to alerts works. Send it to a service that raises an alarm when it stops.

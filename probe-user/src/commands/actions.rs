@@ -42,7 +42,7 @@ pub struct ActionsArgs {
 enum ActionsCommand {
     /// Carry out an action once, as if a target had died
     Test(TestArgs),
-    /// Hold all actions of the monitor on this machine, and of its cluster, also after a restart
+    /// Hold all actions except pagers, on this monitor and its cluster, also after a restart
     Hold(HoldArgs),
     /// Resume all actions
     Resume(HoldArgs),
@@ -102,7 +102,7 @@ fn set_hold(folder: &Path, is_held: bool) -> anyhow::Result<ExitCode> {
         )
     })?;
     stdout::print(if is_held {
-        "all actions are held within a second; continue with: heartprobe actions resume\n"
+        "all actions are held within a second, except pagers; continue with: heartprobe actions resume\n"
     } else {
         "actions go on within a second\n"
     })?;

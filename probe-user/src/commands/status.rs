@@ -298,7 +298,7 @@ fn other_notes(fleet: &FleetSummary, monitor: &str) -> impl Iterator<Item = Stri
         ),
         (
             fleet.actions_held,
-            "all actions are held; continue on the monitor with: heartprobe actions resume"
+            "all actions are held, except pagers; continue on the monitor with: heartprobe actions resume"
                 .to_owned(),
         ),
         (

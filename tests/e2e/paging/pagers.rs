@@ -4,12 +4,14 @@ use std::{fs, time::Duration};
 
 use heartprobe_tests::{
     daemon::{Daemon, State, folder},
+    http,
     net::Net,
     process::eventually,
     require_root,
 };
+use serde_json::json;
 
-use super::incidents::printed;
+use super::{incidents::printed, silence::Pager};
 
 const WITHIN: Duration = Duration::from_secs(60);
 
@@ -58,4 +60,43 @@ fn success_for_other_hosts_neither_hides_a_failure_nor_lends_it_its_output() {
     }
     let tried = "exit status: 255; last output: Permission denied";
     assert!(eventually(WITHIN, || printed(&net.monitor, "status").contains(tried)));
+}
+
+#[test]
+fn hold_stops_restarts_and_failovers_but_no_pager() {
+    require_root!();
+    let net = Net::new();
+    let files = folder();
+    let pager = Pager::start(&[&net.monitor]);
+    let [mail, failover, restart] =
+        ["mail", "failover", "restart"].map(|name| files.path().join(name));
+    let config = format!(
+        "{FLEET}actions:
+- {{name: chat, trigger: incidents, groups: [web], webhook: {{url: 'http://127.0.0.1:9080/'}}}}
+- {{name: mail, trigger: incidents, command: {{start: [touch, {}]}}}}
+- {{name: failover, trigger: incidents, groups: [web], command: {{start: [touch, {}]}}}}
+- {{name: restart, states: [dead], command: {{start: [touch, {}]}}}}
+",
+        mail.display(),
+        failover.display(),
+        restart.display()
+    );
+    let daemon = Daemon::run(&net.monitor, &config);
+    daemon.until_targets(4, "up", WITHIN);
+    http::put(&net.monitor, Daemon::web(), "/api/v1/actions/hold").unwrap();
+    daemon.until_logged("all actions are held");
+    kill(&net, "198.19.0.1");
+    pager.until(&["start critical", "198.19.0.1"]);
+    let expected = json!([
+        {"rule": "failover", "state": "held"},
+        {"rule": "chat", "state": "delivered"},
+        {"rule": "mail", "state": "delivered"},
+    ]);
+    let deliveries = || daemon.json("targets/web/198.19.0.1")["paging"]["deliveries"].take();
+    assert!(eventually(WITHIN, || deliveries() == expected), "{}", deliveries());
+    assert!(mail.exists() && !failover.exists() && !restart.exists());
+    assert_eq!(daemon.scrape().count("heartprobe_monitor_alerting", &[]), Some(1));
+
+    http::delete(&net.monitor, Daemon::web(), "/api/v1/actions/hold").unwrap();
+    assert!(eventually(WITHIN, || failover.exists() && restart.exists()), "{}", daemon.log());
 }

@@ -409,7 +409,6 @@ fn every_alertmanager_has_an_alert_until_its_incident_ends() {
     let _second = start(1);
     until(1, &[HOST]);
 
-    http::delete(&net.monitor, Daemon::web(), "/api/v1/actions/hold").unwrap();
     host.now(answer());
     until(0, &[]);
     until(1, &[]);

@@ -361,19 +361,12 @@ impl Director {
         let overview = live.overview();
         self.follow_parents(&overview, now);
         let is_held = self.storage.is_held();
-        self.log_hold(is_held);
+        self.follow_hold(is_held);
         self.report_paging();
         self.metrics.suspend(|reason| match reason {
             SuspendReason::Held => is_held,
             SuspendReason::Unfit => !is_fit,
         });
-        if is_held {
-            self.runners.iter_mut().for_each(RuleRunner::pause);
-            self.publish_effects();
-            self.last_poll = (0, Moment(0));
-            self.start_orders(None, now);
-            return;
-        }
         if sequence != self.last_poll.0
             || Duration::from_nanos(now - self.last_poll.1) >= RULE_INTERVAL
         {
@@ -386,7 +379,7 @@ impl Director {
                 observation.interrupt(now);
             }
         }
-        self.start_orders(Some(&overview), now);
+        self.start_orders(&overview, now);
         let is_led_elsewhere = self.options.leadership.borrow().is_elsewhere();
         let mut dropped = Vec::new();
         self.runners.retain(|runner| {
@@ -415,7 +408,7 @@ impl Director {
         for runner in &mut self.runners {
             let rule = runner.rule.clone();
             let permission = Permission::new(
-                self.is_held,
+                rule.is_stopped_by(self.is_held),
                 self.fitness.allows(&rule),
                 mandate.term(&rule.trigger),
             );
@@ -457,14 +450,18 @@ impl Director {
         }
     }
 
-    /// Logs when an operator holds all actions, and when they go on.
-    fn log_hold(&mut self, is_held: bool) {
-        match (std::mem::replace(&mut self.is_held, is_held), is_held) {
-            (false, true) => {
-                tracing::warn!("all actions are held; continue with: heartprobe actions resume");
-            }
-            (true, false) => tracing::info!("actions go on"),
-            _ => {}
+    /// Notes and logs when an operator holds the actions, and when they go on.
+    fn follow_hold(&mut self, is_held: bool) {
+        if std::mem::replace(&mut self.is_held, is_held) == is_held {
+            return;
+        }
+        self.last_poll = (0, Moment(0));
+        if is_held {
+            tracing::warn!(
+                "all actions are held, except pagers; continue with: heartprobe actions resume"
+            );
+        } else {
+            tracing::info!("actions go on");
         }
     }
 

@@ -42,8 +42,6 @@ pub struct FitnessMetrics {
     /// Whether the incident tracker could judge at its last step.
     is_tracking: AtomicBool,
     is_in_crash_loop: AtomicBool,
-    /// Whether an operator holds the rules that page.
-    are_pages_held: AtomicBool,
     /// Whether a rule that pages fails on any monitor of the cluster.
     are_pages_failing: AtomicBool,
 }
@@ -59,7 +57,6 @@ impl FitnessMetrics {
             fit: register(registry, fit),
             is_tracking: false.into(),
             is_in_crash_loop: false.into(),
-            are_pages_held: false.into(),
             are_pages_failing: false.into(),
             unfit: Unfit::ALL
                 .map(|reason| {
@@ -118,11 +115,6 @@ impl FitnessMetrics {
         self.is_in_crash_loop.store(is_in_crash_loop, Relaxed);
     }
 
-    /// Notes whether an operator holds the rules that page.
-    pub fn set_pages_held(&self, are_held: bool) {
-        self.are_pages_held.store(are_held, Relaxed);
-    }
-
     /// Notes whether a rule that pages fails on any monitor of the cluster.
     pub fn set_pages_failing(&self, are_failing: bool) {
         self.are_pages_failing.store(are_failing, Relaxed);
@@ -138,9 +130,7 @@ impl FitnessMetrics {
 
     /// Returns whether the whole chain from pings to notifications works.
     pub fn is_alerting(&self) -> bool {
-        self.is_working()
-            && !self.are_pages_held.load(Relaxed)
-            && !self.are_pages_failing.load(Relaxed)
+        self.is_working() && !self.are_pages_failing.load(Relaxed)
     }
 
     /// Tells whether the monitor can judge, and why not.

@@ -55,7 +55,7 @@ impl HoldControl {
             threads::run(write).await.flatten()
         };
         let written = timeout(DISK_TIMEOUT, written).await;
-        let said = if is_held { "all actions are held" } else { "actions go on" };
+        let said = if is_held { "all actions are held, except pagers" } else { "actions go on" };
         match written.map_err(io::Error::from).flatten() {
             Ok(()) => format!("{said}\n"),
             Err(error) => format!(
@@ -80,13 +80,13 @@ mod tests {
             writing: Arc::default(),
         };
         let set = |is_held| control.clone().set(is_held);
-        assert_eq!(set(true).await, "all actions are held\n");
+        assert_eq!(set(true).await, "all actions are held, except pagers\n");
         assert_eq!(set(false).await, "actions go on\n");
 
         fs::remove_dir_all(folder.path().join("actions")).unwrap();
         fs::write(folder.path().join("actions"), "no folder").unwrap();
         let answer = set(true).await;
-        assert!(answer.starts_with("all actions are held, but"), "{answer}");
+        assert!(answer.starts_with("all actions are held, except pagers, but"), "{answer}");
         assert!(control.maintenance.hold().is_held);
     }
 }

@@ -45,7 +45,8 @@ impl Receipts {
             Some(orders) if orders.is_final() => return None,
             _ => rule.covers(severities, incident).then_some(DeliveryState::Pending)?,
         };
-        let is_held = state == DeliveryState::Pending && self.maintenance.hold().is_held;
+        let is_held =
+            state == DeliveryState::Pending && rule.is_stopped_by(self.maintenance.hold().is_held);
         Some(if is_held { DeliveryState::Held } else { state })
     }
 }
@@ -176,9 +177,13 @@ mod tests {
     }
 
     #[test]
-    fn hold_shows_until_the_page_is_delivered() {
-        let mut trial = Trial::new(WEBHOOK);
+    fn hold_shows_for_a_failover_until_it_has_run_and_never_for_a_pager() {
+        let mut trial = Trial::new(COMMAND);
         trial.receipts.maintenance.decide(true);
+        assert_eq!(trial.state(), Pending);
+        let mut failover = ActionRule::pager("page");
+        failover.scope.groups = vec!["web".into()];
+        trial.receipts.set_rules([failover.into()].into());
         assert_eq!([trial.state(), trial.queue(false)], [Held; 2]);
         assert_eq!(trial.attempt(Ok(())), Delivered);
     }

@@ -27,7 +27,7 @@ use crate::{ActionRule, Trigger};
 /// What a monitor may do at a moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Permission {
-    /// Nothing: everything stays as it is. For that, the leader goes on repeating open alerts to Alertmanager.
+    /// Nothing: everything stays as it is.
     Nothing,
     /// Decide, and leave it to the leader to act.
     Decide,
@@ -124,6 +124,11 @@ impl ActionRule {
     /// incident. A failover stays with one monitor.
     pub(crate) fn may_repeat(&self) -> bool {
         !self.dry_run && self.is_pager()
+    }
+
+    /// Returns whether the rule must wait. An operator who holds the restarts still wants the pages.
+    pub(crate) fn is_stopped_by(&self, is_held: bool) -> bool {
+        is_held && !self.is_pager()
     }
 
     /// Returns whether the rule reports critical incidents.

@@ -26,9 +26,8 @@ const GONE: &str =
     "the receiver answered 410 Gone, and gets nothing for an hour; check webhook.url and reload";
 
 impl Director {
-    /// Has the orders carried out that are due, if this monitor may. Without an overview, actions are held, and only open
-    /// alerts are repeated.
-    pub(super) fn start_orders(&mut self, overview: Option<&Overview<'_>>, now: Moment) {
+    /// Has the orders carried out that are due, if this monitor may.
+    pub(super) fn start_orders(&mut self, overview: &Overview<'_>, now: Moment) {
         let mandate = self.mandate();
         let place = self.backup_place(now);
         for runner in &mut self.runners {
@@ -57,7 +56,9 @@ impl Director {
             let notifies = runner.rule.notifies();
             let is_catching_up =
                 *trigger != Trigger::Verdicts && now < self.caught_up && !is_cut_off;
-            let may_send = self.fitness.allows(&runner.rule) && !is_catching_up;
+            let may_send = self.fitness.allows(&runner.rule)
+                && !is_catching_up
+                && !runner.rule.is_stopped_by(self.is_held);
             let mandate = if runner.is_backup() { Mandate::StandIn } else { mandate };
             if !may_send {
                 continue;
@@ -80,17 +81,8 @@ impl Director {
                 Some(pace) => pace.tokens(quota, now).min(pace.allowance(now)),
                 None => usize::MAX,
             };
-            let messages = match overview {
-                Some(overview) => runner.start(
-                    term,
-                    most,
-                    overview,
-                    &self.observations[usize::from(notifies)],
-                    is_ending,
-                    now,
-                ),
-                None => runner.refresh(term, most, now),
-            };
+            let observation = &self.observations[usize::from(notifies)];
+            let messages = runner.start(term, most, overview, observation, is_ending, now);
             if let Some(pace) = pace {
                 for _ in &messages {
                     pace.start(quota, now);
@@ -146,22 +138,19 @@ impl Director {
         });
     }
 
-    /// Publishes whether the rules that page are held, or cannot deliver.
+    /// Publishes whether the rules that page cannot deliver.
     pub(super) fn report_paging(&mut self) {
         let is_led_elsewhere = self.options.leadership.borrow().is_elsewhere();
-        let mut has_pager = false;
         let mut fault = None;
         for runner in
             self.runners.iter_mut().filter(|runner| !runner.is_retired && runner.rule.pages())
         {
-            has_pager = true;
             if is_led_elsewhere {
                 runner.forget_lost();
             } else if let Some(error) = runner.undelivered() {
                 fault = Some(format!("action {} cannot notify: {error}", runner.rule.name));
             }
         }
-        self.options.metrics.fitness.set_pages_held(has_pager && self.is_held);
         let faults = self.options.live.extensions.board::<Faults>();
         faults.set(FaultSource::Notifications, fault);
     }

@@ -440,33 +440,7 @@ impl RuleRunner {
         };
         let room = most.min(MAX_CONCURRENT - self.running);
         let format = rule.action.format();
-        let messages = self.orders.start_messages(room, may_start, format, now);
-        self.hand_out(messages, term)
-    }
-
-    /// Returns up to `most` messages that only repeat open alerts, for a leader whose actions are suspended. Alertmanager would
-    /// otherwise lose an alert at its restart, and resolve it after a day.
-    pub fn refresh(&mut self, term: Term, most: usize, now: Moment) -> Vec<Vec<ActionEvent>> {
-        let is_cut_off = matches!(&self.role, Role::Incidents(watch) if watch.is_cut_off);
-        if !self.refreshes_alerts() || self.is_retired || is_cut_off || self.is_backup() {
-            return Vec::new();
-        }
-        self.take_over(now);
-        let is_firing = |orders: &TargetOrders| {
-            orders.newest.action == ActionPhase::Start
-                && orders.accepted_by != Some(ReceiverId::NOBODY)
-        };
-        let room = most.min(MAX_CONCURRENT - self.running);
-        let format = self.rule.action.format();
-        let messages = self.orders.start_messages(room, is_firing, format, now);
-        self.hand_out(messages, term)
-    }
-
-    fn hand_out(
-        &mut self,
-        mut messages: Vec<Vec<ActionEvent>>,
-        term: Term,
-    ) -> Vec<Vec<ActionEvent>> {
+        let mut messages = self.orders.start_messages(room, may_start, format, now);
         self.running += messages.len();
         for event in messages.iter_mut().flatten() {
             event.token = term.token;

@@ -27,7 +27,7 @@ export function showBanners(monitor) {
         ],
         ...monitor.mass_failures.slice(0, MAX_MASS_FAILURES).map((failure) => [`${failure}.`, '?state=dead']),
         total > MAX_MASS_FAILURES && [`${MAX_MASS_FAILURES} of ${number(total)} mass failures are shown.`, '?state=dead'],
-        monitor.actions_held && ['All actions are held: nothing is taken out of service or restarted.', 'monitor'],
+        monitor.actions_held && ['Actions are held: nothing is taken out of service or restarted. Pages still go out.', 'monitor'],
         ...[...monitor.actions_failing ?? [], ...monitor.actions_limited ?? []].map((note) => [`The ${note}.`]),
         monitor.config.error && ['The last reload failed. The configuration from before is still in use.', 'monitor'],
         monitor.sources.some(({ error }) => error) && ['Not all lists of targets can be read: hosts may be missing.', 'monitor'],

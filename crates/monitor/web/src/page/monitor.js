@@ -43,7 +43,7 @@ function properties(monitor) {
             config.read_at && element('span', {}, 'read at ', since({ since: config.read_at, age_seconds: config.age_seconds })),
         ],
         ['last reload', config.error && `failed: ${config.error}`],
-        ['actions', monitor.actions_held && 'all held'],
+        ['actions', monitor.actions_held && 'held, except pagers'],
     ]);
 }
 

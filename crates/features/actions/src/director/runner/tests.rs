@@ -290,23 +290,6 @@ fn incident_subject() -> Subject {
 }
 
 #[test]
-fn suspended_rule_only_repeats_what_alertmanager_has() {
-    for (format, expected) in
-        [(MessageFormat::Alertmanager, &["start 20"][..]), (MessageFormat::Slack, &[])]
-    {
-        let mut leader = Leader::new(format.clone());
-        leader.show([sized("a", 20)]);
-        leader.run(1, Ok(()));
-        leader.show([sized("a", 20), sized("unsent", 30)]);
-        leader.start(0);
-        for mut leader in [leader.successor(format), leader] {
-            let messages = leader.runner.refresh(TERM, 9, Moment(100_000_000_000));
-            assert_eq!(leader.finish(&messages, Ok(())), expected);
-        }
-    }
-}
-
-#[test]
 fn returned_leader_sends_nothing_about_an_incident_that_has_ended() {
     // Its last message was delivered, waits for a retry, or is still under way. A message
     // that may have arrived after the end needs another end.
