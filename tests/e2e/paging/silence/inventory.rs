@@ -112,6 +112,7 @@ fn each_group_without_its_targets_gets_a_ticket_that_holds_no_secret() {
     pager.until(&["start warning unwatched=notifications", "404"]);
     assert_eq!(pager.with("start warning unwatched=").len(), 8, "{:#?}", pager.with(""));
     assert_eq!(daemon.lines_with("has stalled"), [""; 0]);
+    daemon.until_logged("answered 404 Not Found: no /***");
     let reload = daemon.json("monitor")["config"].to_string();
     for public in [pager.with("").concat(), daemon.metrics(), reload] {
         assert!(!public.contains("sesame"), "{public}");

@@ -30,8 +30,9 @@ use crate::{
     },
 };
 
-/// The maximum number of bytes of an error response that are logged.
-const SHOWN: usize = 200;
+/// The maximum number of bytes of a response that are read. It exceeds what is quoted, so that a
+/// secret is not cut before it is recognised.
+const MAX_RESPONSE: usize = 8 << 10;
 
 /// What secrets begin with.
 const PREFIX: &str = "whsec_";
@@ -250,7 +251,7 @@ impl Webhook {
     ) -> Result<Option<SystemTime>, DeliveryError> {
         let request = self.request(url, events, now);
         let request = request.map_err(DeliveryError::refused)?;
-        let answer = timeout(self.timeout, self.client.send(request, SHOWN)).await;
+        let answer = timeout(self.timeout, self.client.send(request, MAX_RESPONSE)).await;
         // The path of a URL is often a secret.
         let server = url.authority().map_or("", |at| at.as_str());
         let late = |_| DeliveryError::transient(format!("no answer from {server} in time"));
@@ -264,7 +265,7 @@ impl Webhook {
             FailureKind::of_response(&answer, SystemTime::now()),
             format!("{server} answered {}", answer.status()),
         )
-        .quoting(&said))
+        .quoting(&said, url))
     }
 }
 

@@ -1,15 +1,23 @@
 //! An attempt to deliver an order: its context, why it failed, and whether a retry can help.
 
 use std::{
+    cmp::Reverse,
     fmt::Display,
     sync::{Arc, OnceLock},
     time::{Duration, SystemTime},
 };
 
-use hyper::{Response, StatusCode, header::RETRY_AFTER};
+use hyper::{Response, StatusCode, Uri, header::RETRY_AFTER};
 use jiff::fmt::rfc2822::DateTimeParser;
+use percent_encoding::percent_decode_str;
 
 use crate::{kinds::haproxy::ServerStates, orders::shared_orders::AdminState};
+
+/// How many characters of a response are quoted.
+const QUOTED: usize = 200;
+
+/// A shorter word of a URL, such as `v2`, is no secret, and would be found in ordinary words.
+const MIN_SECRET: usize = 4;
 
 /// What attempts find out about the receiver.
 #[derive(Debug, Default)]
@@ -72,9 +80,16 @@ impl DeliveryError {
         Self { kind, message, quote: String::new() }
     }
 
-    /// Adds the body of the receiver's response.
-    pub(crate) fn quoting(mut self, body: &str) -> Self {
-        self.quote = format!(": {}", body.trim());
+    /// Adds the body of the response from `url`, without the words of its path and query. Error
+    /// pages often repeat those, with their own escapes for the characters between the words.
+    pub(crate) fn quoting(mut self, body: &str, url: &Uri) -> Self {
+        let path = url.path_and_query().map_or("", |path| path.as_str());
+        let path = percent_decode_str(path).decode_utf8_lossy();
+        let words = path.split(|char: char| !char.is_alphanumeric() && !"-_".contains(char));
+        let mut words: Vec<_> = words.filter(|word| word.len() >= MIN_SECRET).collect();
+        words.sort_by_key(|word| Reverse(word.len()));
+        let body = words.iter().fold(body.to_owned(), |body, word| body.replace(word, "***"));
+        self.quote = format!(": {:.QUOTED$}", body.trim());
         self
     }
 
@@ -145,6 +160,19 @@ pub fn http_date(value: &str) -> Option<SystemTime> {
 #[cfg(test)]
 mod tests {
     use super::{FailureKind::*, *};
+
+    #[test]
+    fn quote_omits_the_path_and_the_query_however_they_are_escaped_or_cut() {
+        let url = "https://example.org/v2/T0AB/bot:s3cr3t-X%40hidden?sig=signed".parse().unwrap();
+        let quote = |body: &str| DeliveryError::refused("404").quoting(body, &url).to_string();
+        assert_eq!(
+            quote("Cannot POST /v2/T0AB/bot:s3cr3t-X%40hidden?sig=signed\n"),
+            "404: Cannot POST /v2/***/bot:***%40***?sig=***"
+        );
+        assert_eq!(quote(r"\/T0AB&#x2F;bot%3As3cr3t-X@hidden"), r"404: \/***&#x2F;bot%3A***@***");
+        let filler = "é".repeat(QUOTED - 3);
+        assert_eq!(quote(&format!("{filler}s3cr3t-X and more")), format!("404: {filler}***"));
+    }
 
     #[test]
     fn status_and_retry_after_decide_about_a_retry() {
