@@ -100,3 +100,23 @@ fn hold_stops_restarts_and_failovers_but_no_pager() {
     http::delete(&net.monitor, Daemon::web(), "/api/v1/actions/hold").unwrap();
     assert!(eventually(WITHIN, || failover.exists() && restart.exists()), "{}", daemon.log());
 }
+
+#[test]
+fn url_is_read_from_a_file_and_an_invalid_one_is_not_shown() {
+    require_root!();
+    let net = Net::new();
+    let files = folder();
+    let pager = Pager::start(&[&net.monitor]);
+    fs::write(files.path().join("url"), "http://127.0.0.1:9080/sesame\n").unwrap();
+    let config = format!(
+        "{FLEET}actions: [{{name: chat, trigger: incidents, webhook: {{url_file: url}}}}]\n"
+    );
+    let daemon = Daemon::run_in(files, &net.monitor, &config);
+    daemon.until_targets(4, "up", WITHIN);
+    daemon.write("url", "127.0.0.1:9080/sesame\n");
+    daemon.reload(&config);
+    daemon.until_logged("actions[0].webhook.url_file");
+    kill(&net, "198.19.0.1");
+    pager.until(&["start critical", "198.19.0.1"]);
+    assert_eq!(daemon.lines_with("sesame"), [""; 0]);
+}

@@ -12,8 +12,8 @@ use hyper::{
 use crate::{Action, MessageFormat, RoutingKey, Template, Webhook, WebhookSecret};
 
 keys!(
-    WebhookKeys: url, secret, previous_secret, headers, body, timeout, format, routing_key,
-    routing_key_file
+    WebhookKeys: url, url_file, secret, previous_secret, headers, body, timeout, format,
+    routing_key, routing_key_file
 );
 
 /// How long an answer may take.
@@ -32,7 +32,7 @@ pub(super) fn read(field: &Field<'_>) -> Option<Action> {
     let timeout = keys.timeout.duration(&TIMEOUTS).unwrap_or(TIMEOUT);
     let format = read_format(&keys);
     let client = http_client::read(field, http::ClientOptions::default());
-    let urls = read_urls(&keys.url, format.as_ref())?;
+    let urls = read_urls(&keys, format.as_ref())?;
     if keys.body.is_given() && body.is_none() {
         return None;
     }
@@ -47,9 +47,14 @@ pub(super) fn read(field: &Field<'_>) -> Option<Action> {
     }))
 }
 
-/// Reads `url`, which can be a list for Alertmanager.
-fn read_urls(field: &Field<'_>, format: Option<&MessageFormat>) -> Option<Vec<Uri>> {
-    field.required("write the URL that gets the messages")?;
+/// Reads `url_file`, or else `url`, which can be a list for Alertmanager.
+fn read_urls(keys: &WebhookKeys<'_>, format: Option<&MessageFormat>) -> Option<Vec<Uri>> {
+    let field = &keys.url;
+    if let Some(file) = keys.url_file.given() {
+        field.forbid("url_file sets the URL already; remove one of them");
+        return Some(vec![file.accept(http::parse_url(file.secret()?.trim()))?]);
+    }
+    field.required("write the URL that gets the messages, or url_file")?;
     if !matches!(field.value(), Some(Value::List(_))) {
         return Some(vec![field.parse(http::parse_url)?]);
     }
