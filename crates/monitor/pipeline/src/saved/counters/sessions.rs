@@ -56,7 +56,13 @@ impl SessionSaver {
         // If this fails, the earlier base is still on disk. If it saves a newer fleet, the next
         // call sees that fleet too, and saves the counters again.
         let time = SavedCounters::save(exporter, earlier, folder)?;
-        self.0 = Some(Base { fleet: Arc::downgrade(&fleet), writer: FILES.writer(folder, time) });
+        let mut writer = FILES.writer(folder, time);
+        // Silences count only from a supplement. Its positions must be those of the base's fleet.
+        if Arc::ptr_eq(&live.fleet.load(), &fleet) {
+            // If this fails, the next call tries again.
+            let _ = writer.write(&|file| write(live, &fleet, file));
+        }
+        self.0 = Some(Base { fleet: Arc::downgrade(&fleet), writer });
         Ok(())
     }
 }
@@ -84,11 +90,9 @@ impl SavedCounters {
         let paths = FILES.paths(folder);
         let folder = folder.to_owned();
         let reading = Reading::start(paths.into(), move || FILES.read(&folder, time));
-        let Some(sessions) = reading.await.in_time() else {
-            return self.without_silences().unwrap_or(self);
-        };
+        let sessions = reading.await.in_time().flatten();
         let merged = sessions.and_then(|sessions| self.merge(&sessions));
-        merged.unwrap_or(self)
+        merged.or_else(|| self.without_silences()).unwrap_or(self)
     }
 
     /// These counters may be months old, and a heartbeat may have ended each of their silences.

@@ -132,7 +132,7 @@ async fn daily_beats_silences_and_restarts_survive_a_kill_without_a_new_file_of_
 }
 
 #[tokio::test]
-async fn silence_that_may_have_ended_does_not_count_while_the_sessions_are_unread() {
+async fn silence_counts_after_a_kill_only_if_the_sessions_show_that_it_lasts() {
     let storage = tempfile::tempdir().unwrap();
     let folder = storage.path();
     let fleet = fleet(&["a"]);
@@ -140,12 +140,16 @@ async fn silence_that_may_have_ended_does_not_count_while_the_sessions_are_unrea
     let service = ServiceIndex(0);
     let silence = Some(CarriedSilence(SECOND));
     run.live().observed.sessions.set_silence(service, silence, clock::monotonic());
-    SavedCounters::save(&run.exporter, None, folder).unwrap();
-    // Reading a pipe blocks until it has had a writer.
-    let pipe = folder.join("sessions.0");
-    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
-    let next = Run::after(folder, &fleet).await;
-    fs::write(pipe, "").unwrap();
-    let observed = &next.live().observed;
-    assert_eq!(observed.sessions.silence(observed.table.rows(), service, clock::monotonic()), None);
+    SessionSaver::default().save(&run.exporter, None, folder).unwrap();
+    let is_silent = async || {
+        let next = Run::after(folder, &fleet).await;
+        let observed = &next.live().observed;
+        observed.sessions.silence(observed.table.rows(), service, clock::monotonic()).is_some()
+    };
+    assert!(is_silent().await);
+    let sessions = folder.join("sessions.0");
+    fs::write(&sessions, "damaged").unwrap();
+    assert!(!is_silent().await);
+    fs::remove_file(&sessions).unwrap();
+    assert!(!is_silent().await);
 }
