@@ -6,6 +6,7 @@
 use std::{borrow::Cow, collections::HashSet};
 
 use heartprobe_incidents::Evidence;
+use heartprobe_live::events::Subject;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -20,6 +21,8 @@ pub(super) const MAX_RECENT: usize = 25;
 pub(super) struct LaterFile {
     /// The ids of its finished orders.
     finished: HashSet<String>,
+    /// The subjects of its unfinished orders. Copies in `RULE.json` hide these while they last.
+    unfinished: Vec<Subject>,
     /// Whether its content is known, and wholly readable.
     is_intact: bool,
 }
@@ -39,12 +42,15 @@ impl LaterFile {
         let recent = finished.iter().copied();
         let recent: Vec<_> =
             recent.filter(|orders| !self.finished.contains(&orders.newest.id)).collect();
-        let is_obsolete = orders.is_empty() || finished.is_empty() && !self.finished.is_empty();
+        let lasts = |subject: &Subject| main.iter().any(|one| one.newest.subject() == *subject);
+        let is_obsolete =
+            !self.unfinished.iter().all(lasts) || finished.is_empty() && !self.finished.is_empty();
         if self.is_intact && !is_obsolete && recent.len() <= MAX_RECENT {
             main.extend(recent);
             return (encode_main(&main), None);
         }
         self.finished = finished.iter().map(|orders| orders.newest.id.clone()).collect();
+        self.unfinished.clear();
         self.is_intact = true;
         let orders: Vec<_> = finished.into_iter().map(to_stored).collect();
         let content = (!orders.is_empty()).then(|| encode(&LaterContent { orders }));
@@ -96,9 +102,11 @@ impl StoredOrders {
     pub fn parse(main: Option<&[u8]>, later: Option<&[u8]>) -> Self {
         let mut failure = None;
         let mut orders = parse_file(later, &mut failure);
-        let finished = orders.iter().filter(|orders| orders.is_done());
+        let (finished, unfinished): (Vec<_>, Vec<_>) =
+            orders.iter().partition(|orders| orders.is_done());
         let later = LaterFile {
-            finished: finished.map(|orders| orders.newest.id.clone()).collect(),
+            finished: finished.iter().map(|orders| orders.newest.id.clone()).collect(),
+            unfinished: unfinished.iter().map(|orders| orders.newest.subject()).collect(),
             is_intact: failure.is_none(),
         };
         let main = parse_file(main, &mut failure);

@@ -66,9 +66,13 @@ fn unfinished_order_that_0_10_0_left_in_the_second_file_continues_and_ends() {
     assert_eq!(storage.read_orders("page"), orders);
     orders[0].newest.action = ActionPhase::End;
     storage.write_orders("page".into(), &orders);
+    assert!(storage.stored("page").orders[0].is_done());
+    // Its end is evicted while another incident is open.
+    storage.write_orders("page".into(), &[topic::tests::orders(Down)]);
     drop(storage);
     let stored = open().read_orders("page");
-    assert!(stored.len() == 1 && stored[0].is_done());
+    let subjects: Vec<_> = stored.iter().map(|orders| &*orders.newest.target).collect();
+    assert_eq!(subjects, ["down"]);
 }
 
 #[test]
