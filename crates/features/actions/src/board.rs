@@ -1,8 +1,5 @@
 //! What heartprobe has done about hosts and incidents, and what it does now. The monitor's API and
 //! series read both through [`Extension`].
-//!
-//! The [log] is separate from the history of verdicts, so that a rollback can still read that
-//! history.
 
 #[cfg(test)]
 mod api_tests;

@@ -61,7 +61,6 @@ pub struct MemberReport {
     /// Whether its votes arrive. If it is live nevertheless and not `indirect`, UDP passes, but TCP does not.
     pub heard: bool,
     /// Whether it is live only because other monitors reach it: neither TCP nor UDP arrives here.
-    #[serde(default)]
     pub indirect: bool,
     /// By how much its clock is ahead, or behind if negative; 0 below two seconds. `null` if it is not heard.
     pub clock_offset_seconds: Option<i64>,
