@@ -75,16 +75,11 @@ fn blackbox_exporter_is_imported() {
     check("blackbox", &["prometheus.yml", "blackbox.yml"]);
 }
 
-/// Returns a text as Windows saves it, and as it is copied from a web page.
-fn saved_forms(text: &str) -> [Vec<u8>; 4] {
+/// Returns a text as Windows saves it.
+fn saved_forms(text: &str) -> [Vec<u8>; 3] {
     let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     let utf16 = |bytes: fn(u16) -> [u8; 2]| windows.encode_utf16().flat_map(bytes).collect();
-    [
-        utf16(u16::to_le_bytes),
-        utf16(u16::to_be_bytes),
-        windows.clone().into_bytes(),
-        text.replace("  ", "\u{a0}\u{a0}").into_bytes(),
-    ]
+    [utf16(u16::to_le_bytes), utf16(u16::to_be_bytes), windows.clone().into_bytes()]
 }
 
 #[test]
@@ -99,7 +94,7 @@ fn encodings_and_line_ends_change_nothing() {
         ("blackbox", &["prometheus.yml", "blackbox.yml"], 2),
     ] {
         let expected = fs::read_to_string(samples.join(format!("{program}.expected.yml"))).unwrap();
-        for form in 0..4 {
+        for form in 0..3 {
             let folder = folder();
             for file in files {
                 let text = fs::read_to_string(samples.join(file)).unwrap();
@@ -113,6 +108,31 @@ fn encodings_and_line_ends_change_nothing() {
             let written = written.replace(folder.path().to_str().unwrap(), "/etc/prometheus");
             assert_eq!(written, expected, "{program}, form {form}");
         }
+    }
+}
+
+#[test]
+fn legacy_encoding_is_refused_until_it_is_named() {
+    let folder = folder();
+    let excel = b"Hostname;IP;Site\r\nweb-1;192.0.2.1;K\xf6ln \x96 L\x92\x8cuvre \x80\r\n";
+    fs::write(folder.path().join("hosts.csv"), excel).unwrap();
+    fs::write(folder.path().join("Targets"), "@include more\n").unwrap();
+    fs::write(folder.path().join("more"), b"+ \xcc\xe8\xf0\n++ a\nhost = 192.0.2.1\n").unwrap();
+    let import = |arguments: &[&str]| {
+        let mut command = heartprobe();
+        let output = command.arg("import").args(arguments).current_dir(folder.path()).output();
+        let Output { status, stdout, stderr } = output.unwrap();
+        (status.code(), String::from_utf8([stdout, stderr].concat()).unwrap())
+    };
+    for (arguments, code, expected) in [
+        (&["csv", "hosts.csv"][..], 2, "hosts.csv: line 2 is not UTF-8 text: save the file as"),
+        (&["csv", "hosts.csv"], 2, "--encoding windows-1252"),
+        (&["csv", "hosts.csv", "--encoding", "windows-1252"], 0, "Köln – L’Œuvre €"),
+        (&["smokeping", "Targets", "--encoding", "CP1251"], 0, "Мир"),
+        (&["csv", "hosts.csv", "--encoding", "ansi"], 2, "expected a label such as"),
+    ] {
+        let (status, said) = import(arguments);
+        assert!(status == Some(code) && said.contains(expected), "{arguments:?}: {said}");
     }
 }
 

@@ -6,9 +6,8 @@
 //!
 //! Declare the keys of a mapping with [`keys!`], and read their values with the methods of [`Field`].
 //!
-//! Configuration, target lists, keys and templates can be UTF-8 or UTF-16, with or without a BOM,
-//! and with any line endings. A no-break space counts as a space, except in quotes, within a word,
-//! or in a password file.
+//! Configuration, target lists, keys and templates can be UTF-8, or UTF-16 with a byte order mark,
+//! and have any line endings.
 //!
 //! A target list may have 67 million keys and values, and one of its items 4 million. Anchors may
 //! hold 1 million values. Aliases may expand to 1 million values and 64 MiB, plus 4 values and 16

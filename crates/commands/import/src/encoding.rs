@@ -1,47 +1,24 @@
-//! The text of the files that are imported.
+//! The option `--encoding`, and the remedies for a file in another encoding.
 
-use std::path::Path;
+use heartprobe_os::text::{self, Encoding};
 
-use heartprobe_os::text;
-
-/// Decodes a file. Bytes that are not UTF-8 are read as Latin-1, with a warning: old configurations and the CSV files of Excel
-/// have them in titles and remarks, which should not keep their hosts from being imported.
-pub fn decode(bytes: &[u8], file: &Path) -> Result<String, String> {
-    let binary =
-        || "this is not a text file; save it as UTF-8 text, or a spreadsheet as CSV".to_owned();
-    let error = match text::decode(bytes) {
-        Ok(text) if text.contains('\0') => return Err(binary()),
-        Ok(text) => return Ok(text),
-        Err(error) if bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff") => {
-            return Err(error.to_string());
-        }
-        Err(_) if bytes.contains(&0) => return Err(binary()),
-        Err(error) => error,
-    };
-    tracing::warn!(
-        "{}: line {} is not UTF-8 and is read as Latin-1; if names look wrong, save the file as UTF-8",
-        file.display(),
-        error.line
-    );
-    let mut mended = String::with_capacity(bytes.len());
-    for chunk in bytes.utf8_chunks() {
-        mended.push_str(chunk.valid());
-        mended.extend(chunk.invalid().iter().copied().map(char::from));
-    }
-    text::decode(mended.as_bytes()).map_err(|error| error.to_string())
+/// Reads the value of `--encoding`.
+pub fn parse(label: &str) -> Result<&'static Encoding, &'static str> {
+    Encoding::for_label_no_replacement(label.as_bytes())
+        .ok_or("expected a label such as windows-1252, windows-1251, gbk, shift_jis or utf-16le")
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn latin_1_is_read_and_binary_files_are_refused() {
-        let read = |bytes: &[u8]| decode(bytes, Path::new("hosts"));
-        assert_eq!(read(b"Z\xfcrich\r\n").as_deref(), Ok("Zürich\n"));
-        for workbook in [&b"PK\x03\x04\x14\0"[..], b"\xd0\xcf\x11\xe0\0"] {
-            assert!(read(workbook).unwrap_err().contains("as CSV"));
-        }
-        assert!(read(b"\xff\xfea\0b").unwrap_err().contains("UTF-16"));
-    }
+/// Decodes a file for `import`.
+pub fn decode_as(bytes: &[u8], encoding: &'static Encoding) -> Result<String, String> {
+    text::decode_as(bytes, encoding).map_err(|error| {
+        format!("{error}{SPREADSHEET}, or name its encoding, as in --encoding windows-1252")
+    })
 }
+
+/// Decodes a list or a table for a command without `--encoding`.
+pub fn decode(bytes: &[u8]) -> Result<String, String> {
+    text::decode(bytes).map_err(|error| format!("{error}{SPREADSHEET}"))
+}
+
+/// Spreadsheets save a workbook unless told otherwise, and Excel's plain "CSV" is not UTF-8.
+const SPREADSHEET: &str = " (a spreadsheet as \"CSV UTF-8\")";

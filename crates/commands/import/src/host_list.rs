@@ -45,7 +45,7 @@ impl HostList {
         }
         let mut group = ImportedGroup::default();
         group.is_verbatim = true;
-        encoding::decode(bytes, file)
+        encoding::decode(bytes)
             .and_then(|text| read(&text, Expected::ListOrTable, &mut group))
             .map_err(|what| Errors(vec![format!("{}: {what}", file.display())]))?;
         let hosts = group.addresses().map(|(address, name)| ListedHost {

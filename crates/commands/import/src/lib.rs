@@ -28,7 +28,7 @@ use std::{
 
 use anyhow::anyhow;
 use foldhash::{HashSet, HashSetExt as _};
-use heartprobe_os::{program::refuse, stdout};
+use heartprobe_os::{program::refuse, stdout, text::Encoding};
 use heartprobe_values::is_invisible;
 use heartprobe_yaml::problem::{self, Errors, Place, Problems};
 
@@ -60,6 +60,10 @@ pub struct ImportArgs {
     /// For csv: the column with the addresses, by its heading or its number from 1 [default: detected]
     #[arg(long, value_name = "COLUMN")]
     address_column: Option<String>,
+
+    /// The encoding of files without a byte order mark, such as windows-1252 for Excel's plain CSV
+    #[arg(long, value_name = "LABEL", default_value = "utf-8", value_parser = encoding::parse)]
+    encoding: &'static Encoding,
 }
 
 /// Whose files are read.
@@ -117,9 +121,9 @@ impl ImportArgs {
             ImportSource::Csv => {
                 self.read_hosts(Expected::Table(self.address_column.as_deref()))?
             }
-            ImportSource::Smokeping => {
-                self.read(|text, file, problems| Some(smokeping::read(text, file, problems)))?
-            }
+            ImportSource::Smokeping => self.read(|text, file, problems| {
+                Some(smokeping::read(text, file, self.encoding, problems))
+            })?,
             ImportSource::Prometheus => {
                 let read =
                     |text: &_, file: &_, problems: &_| prometheus::read(text, file, None, problems);
@@ -194,7 +198,7 @@ impl ImportArgs {
         let mut read = Vec::new();
         for file in &self.files {
             let parse = |bytes: &[u8], _: &Path, problems: &mut Problems| {
-                let text = encoding::decode(bytes, file);
+                let text = encoding::decode_as(bytes, self.encoding);
                 let text =
                     text.map_err(|what| problems.add(Place::default(), problem::Path::Top, what));
                 parse(&text.ok()?, file, problems)

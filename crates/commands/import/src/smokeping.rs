@@ -6,10 +6,11 @@ mod probes;
 use std::{fs::File, io::Read as _, mem, path::Path};
 
 use heartprobe_fleet::relabel::Labels;
+use heartprobe_os::text::Encoding;
 use heartprobe_yaml::problem::{self, Place, Problems};
 
 use self::probes::{Ping, Probes};
-use super::{encoding::decode, output::ImportedGroup};
+use super::{encoding::decode_as, output::ImportedGroup};
 
 /// What only changes how its pages look.
 const DISPLAY_KEYS: [&str; 7] =
@@ -25,8 +26,9 @@ const MAX_INCLUDED_BYTES: usize = 64 << 20;
 const MAX_LINE: usize = 1 << 16;
 
 /// The file while it is read.
-#[derive(Default)]
 struct SmokepingFile {
+    /// For the included files.
+    encoding: &'static Encoding,
     /// Texts that stand for others.
     defined: Vec<(String, String)>,
     included_bytes: usize,
@@ -47,9 +49,21 @@ struct SmokepingSection {
 }
 
 /// Reads a file. Hosts that are in the same section become a group.
-pub fn read(text: &str, file: &Path, problems: &Problems) -> Vec<ImportedGroup> {
-    let mut read =
-        SmokepingFile { sections: vec![SmokepingSection::default()], ..SmokepingFile::default() };
+pub fn read(
+    text: &str,
+    file: &Path,
+    encoding: &'static Encoding,
+    problems: &Problems,
+) -> Vec<ImportedGroup> {
+    let mut read = SmokepingFile {
+        encoding,
+        defined: Vec::new(),
+        included_bytes: 0,
+        title: None,
+        probes: Probes::default(),
+        sections: vec![SmokepingSection::default()],
+        groups: Vec::new(),
+    };
     if let Err((line, what)) = read.read(text, file, MAX_INCLUDES) {
         problems.add(Place { line, column: 1 }, problem::Path::Top, what);
     }
@@ -108,7 +122,7 @@ impl SmokepingFile {
             return Err(refusal(format!("the included files are larger than {most} MiB together")));
         }
         self.included_bytes += bytes.len();
-        let text = decode(&bytes, file).map_err(refusal)?;
+        let text = decode_as(&bytes, self.encoding).map_err(refusal)?;
         self.read(&text, file, includes).map_err(|(line, what)| format!("{name}:{line}: {what}"))
     }
 
@@ -219,6 +233,8 @@ impl SmokepingFile {
 mod tests {
     use proptest::prelude::*;
 
+    use heartprobe_os::text::UTF_8;
+
     use super::*;
 
     #[test]
@@ -226,7 +242,7 @@ mod tests {
         let file = Path::new("Targets");
         let problems = Problems::new(file);
         let text = "@define a aa\n".repeat(34) + "+ a\nhost = a\n";
-        read(&text, file, &problems);
+        read(&text, file, UTF_8, &problems);
         assert_eq!(problems.len(), 1);
     }
 
@@ -244,7 +260,7 @@ mod tests {
             (&looping, "more than 8 files include each other"),
         ] {
             let problems = Problems::new(&file);
-            read(text, &file, &problems);
+            read(text, &file, UTF_8, &problems);
             let errors = problems.into_errors().to_string();
             assert!(errors.contains(said), "{errors}");
         }
@@ -273,7 +289,7 @@ host = c.example.org
 + D
 host d.example.org";
         let file = Path::new("config");
-        let groups = read(text, file, &Problems::new(file));
+        let groups = read(text, file, UTF_8, &Problems::new(file));
         let written: String = groups.iter().map(ToString::to_string).collect();
         let expected = "  - name: smokeping
     # not imported: C: host = c.example.org: probe = FPingOfWeb does not ping
@@ -296,7 +312,7 @@ host d.example.org";
         ) {
             let file = Path::new("/nonexistent/Targets");
             let problems = Problems::new(file);
-            read(&text, file, &problems);
+            read(&text, file, UTF_8, &problems);
         }
     }
 }

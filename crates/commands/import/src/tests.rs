@@ -3,6 +3,7 @@
 use std::{fmt::Write as _, fs};
 
 use heartprobe_config::{Config, ConfiguredTarget, TargetHost};
+use heartprobe_os::text::UTF_8;
 use proptest::{prelude::*, sample::select};
 use serde_json::json;
 
@@ -34,6 +35,7 @@ impl Imported {
             from,
             files: paths.filter(|file| file.extension().is_none_or(|end| end != "json")).collect(),
             address_column: None,
+            encoding: UTF_8,
         };
         let (text, mut problems) = arguments.convert().unwrap().unwrap();
         let config = heartprobe_config::parse(text.as_bytes(), folder.path(), &[], &mut problems);
@@ -144,8 +146,12 @@ fn exporter_of_an_unread_list_is_named() {
         fs::write(&file, text).unwrap();
         file
     });
-    let arguments =
-        ImportArgs { from: ImportSource::Blackbox, files: files.into(), address_column: None };
+    let arguments = ImportArgs {
+        from: ImportSource::Blackbox,
+        files: files.into(),
+        address_column: None,
+        encoding: UTF_8,
+    };
     let (text, _) = arguments.convert().unwrap().unwrap();
     assert!(text.contains("probes from 127.0.0.1:9115: "), "{text}");
 }

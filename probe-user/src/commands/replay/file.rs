@@ -65,7 +65,7 @@ impl Headings {
 }
 
 pub(super) fn read(path: &Path, fleet: &Fleet) -> Result<Outages, OutageFileError> {
-    let text = table::decode(&fs::read(path)?, path).map_err(OutageFileError::Encoding)?;
+    let text = table::decode(&fs::read(path)?).map_err(OutageFileError::Encoding)?;
     parse(&text, fleet)
 }
 

@@ -1,4 +1,4 @@
-//! Files as Windows tools save them, and text that was copied from a web page.
+//! Files as Windows tools save them.
 
 use std::fs;
 
@@ -7,15 +7,10 @@ use heartprobe_yaml::{self as yaml, keys, secret};
 use super::*;
 
 /// Returns the text in each form that people save it in.
-fn forms(text: &str) -> [Vec<u8>; 4] {
+fn forms(text: &str) -> [Vec<u8>; 3] {
     let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     let utf16 = |bytes: fn(u16) -> [u8; 2]| windows.encode_utf16().flat_map(bytes).collect();
-    [
-        utf16(u16::to_le_bytes),
-        utf16(u16::to_be_bytes),
-        text.replace(' ', "\u{a0}").into(),
-        windows.into(),
-    ]
+    [utf16(u16::to_le_bytes), utf16(u16::to_be_bytes), windows.into()]
 }
 
 #[test]
@@ -31,7 +26,7 @@ fn configuration_lists_and_keys_are_read_in_every_form() {
         ("t.json", "[\n  {\"targets\": [\"192.0.2.3\"]}\n]\n"),
     ];
     let folder = tempfile::tempdir().unwrap();
-    for form in 0..4 {
+    for form in 0..3 {
         for (name, text) in files {
             fs::write(folder.path().join(name), &forms(text)[form]).unwrap();
         }
