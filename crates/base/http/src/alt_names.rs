@@ -1,20 +1,12 @@
 //! The subject alternative names of a certificate (RFC 5280 §4.2.1.6). rustls only matches them as names of servers, with
 //! wildcards; `client_allowed_sans` compares them literally.
 
-use std::{net::IpAddr, str};
+use std::net::IpAddr;
 
 use tokio_rustls::rustls::pki_types::DnsName;
+use x509_parser::extensions::GeneralName;
 
 use crate::x509;
-
-/// The tags of DER.
-const EMAIL: u8 = 0x81;
-const DNS: u8 = 0x82;
-const URI: u8 = 0x86;
-const IP: u8 = 0x87;
-
-/// The identifier of the extension, 2.5.29.17.
-const SUBJECT_ALT_NAME: &[u8] = &[0x55, 0x1d, 0x11];
 
 /// One name, in a form that can be compared.
 #[derive(Debug, PartialEq, Eq)]
@@ -44,13 +36,12 @@ impl AltName {
         }
     }
 
-    fn decode((tag, value): (u8, &[u8])) -> Option<Self> {
-        let text = || str::from_utf8(value).ok().map(str::to_owned);
-        match tag {
-            DNS => Some(Self::Dns(text()?.to_ascii_lowercase())),
-            EMAIL => text().map(Self::Email),
-            URI => text().map(Self::Uri),
-            IP => {
+    fn decode(name: &GeneralName<'_>) -> Option<Self> {
+        match *name {
+            GeneralName::DNSName(name) => Some(Self::Dns(name.to_ascii_lowercase())),
+            GeneralName::RFC822Name(address) => Some(Self::Email(address.to_owned())),
+            GeneralName::URI(uri) => Some(Self::Uri(uri.to_owned())),
+            GeneralName::IPAddress(value) => {
                 let v4 = <[u8; 4]>::try_from(value).map(IpAddr::from);
                 let ip = v4.or_else(|_| <[u8; 16]>::try_from(value).map(IpAddr::from));
                 ip.ok().map(Self::Ip)
@@ -62,8 +53,11 @@ impl AltName {
 
 /// Returns the names of a certificate that rustls has verified.
 pub fn of_certificate(der: &[u8]) -> impl Iterator<Item = AltName> {
-    let names = x509::extension(der, SUBJECT_ALT_NAME).into_iter().flatten();
-    names.filter_map(AltName::decode)
+    let names = x509::parse(der).and_then(|certificate| {
+        let names = &certificate.subject_alternative_name().ok()??.value.general_names;
+        Some(names.iter().filter_map(AltName::decode).collect::<Vec<_>>())
+    });
+    names.into_iter().flatten()
 }
 
 /// Returns the first DNS name of a certificate.

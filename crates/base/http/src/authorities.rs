@@ -12,7 +12,7 @@ use tokio_rustls::rustls::{
 
 use crate::{
     issuers::{self, Chain, Issuer},
-    x509,
+    x509::{self, Outline},
 };
 
 /// The authorities of the system, which are read when they are needed first. The lock is never held while files are read.
@@ -88,11 +88,12 @@ impl Authorities {
             return verify_trusted(chain.own, now);
         }
         let (valid, outdated): (Vec<_>, Vec<_>) =
-            self.roots_for(chain).partition(|root| is_valid(root.der, now));
+            self.roots_for(chain).partition(|root| root.is_valid(now));
         chain.verify_by(&valid, now).map_err(|error| {
             let needed = outdated.iter().filter(|&&root| chain.verify_by(&[root], now).is_ok());
-            let is_self_signed = x509::raw_subject(chain.own) == x509::raw_issuer(chain.own);
-            match (needed.filter_map(|root| x509::not_after(root.der)).max(), error) {
+            let is_self_signed =
+                Outline::of(chain.own).is_some_and(|own| own.subject == own.issuer);
+            match (needed.map(|root| root.outline.not_after).max(), error) {
                 (Some(not_after), _) => {
                     CertificateError::Other(OtherError(Arc::new(ExpiredRoot { not_after }))).into()
                 }
@@ -115,9 +116,8 @@ impl Authorities {
         if self.contains(chain.own) {
             return Vec::new();
         }
-        let sent = chain.intermediates.iter().map(|der| Issuer { der, anchor: None });
-        let candidates =
-            self.roots_for(chain).chain(sent).filter(|issuer| is_valid(issuer.der, now));
+        let sent = chain.intermediates.iter().filter_map(|der| Issuer::new(der, None));
+        let candidates = self.roots_for(chain).chain(sent).filter(|issuer| issuer.is_valid(now));
         let needed = issuers::needed(chain, candidates.collect(), now).into_iter();
         needed
             .map(|issuer| NeededCertificate { der: issuer.der, is_root: issuer.anchor.is_some() })
@@ -131,27 +131,20 @@ impl Authorities {
     /// Returns the roots that some certificate of a chain names as its issuer.
     fn roots_for<'a>(&'a self, chain: Chain<'a>) -> impl Iterator<Item = Issuer<'a>> {
         let sent = chain.intermediates.iter().chain([chain.own]);
-        let names: Vec<_> = sent.map(|der| x509::raw_issuer(der)).collect();
+        let names: Vec<_> = sent.filter_map(|der| Some(Outline::of(der)?.issuer)).collect();
         let roots = self.roots.roots.iter().zip(&self.certificates);
         roots
             .filter(move |(anchor, _)| names.contains(&&*anchor.subject))
-            .map(|(anchor, der)| Issuer { der, anchor: Some(anchor) })
+            .filter_map(|(anchor, der)| Issuer::new(der, Some(anchor)))
     }
-}
-
-fn is_valid(der: &[u8], now: UnixTime) -> bool {
-    let start = x509::not_before(der);
-    let end = x509::not_after(der);
-    (start.unwrap_or(0)..=end.unwrap_or(u64::MAX)).contains(&now.as_secs())
 }
 
 /// Checks a server's certificate that is trusted itself. rustls refuses it if it is marked as an authority's, as `openssl req -x509`
 /// does; Go and OpenSSL accept it.
 fn verify_trusted(certificate: &[u8], time: UnixTime) -> Result<(), Error> {
-    let validity = x509::not_before(certificate).zip(x509::not_after(certificate));
-    let (not_before, not_after) = validity.ok_or(CertificateError::BadEncoding)?;
-    let not_before = unix_time(not_before);
-    let not_after = unix_time(not_after);
+    let outline = Outline::of(certificate).ok_or(CertificateError::BadEncoding)?;
+    let not_before = unix_time(outline.not_before);
+    let not_after = unix_time(outline.not_after);
     let error = if time < not_before {
         CertificateError::NotValidYetContext { time, not_before }
     } else if time > not_after {

@@ -8,7 +8,7 @@ use tokio_rustls::rustls::{
     server::ParsedCertificate,
 };
 
-use crate::x509;
+use crate::x509::Outline;
 
 /// The most issuers that are considered. It bounds the work for a server that sends hundreds.
 const MAX_ISSUERS: usize = 12;
@@ -17,25 +17,41 @@ const MAX_ISSUERS: usize = 12;
 #[derive(Clone, Copy)]
 pub struct Issuer<'a> {
     pub der: &'a CertificateDer<'a>,
+    pub outline: Outline<'a>,
     /// Set for a root.
     pub anchor: Option<&'a TrustAnchor<'static>>,
 }
 
+impl<'a> Issuer<'a> {
+    pub fn new(
+        der: &'a CertificateDer<'a>,
+        anchor: Option<&'a TrustAnchor<'static>>,
+    ) -> Option<Self> {
+        Some(Self { der, outline: Outline::of(der)?, anchor })
+    }
+
+    pub fn is_valid(&self, now: UnixTime) -> bool {
+        (self.outline.not_before..=self.outline.not_after).contains(&now.as_secs())
+    }
+}
+
 /// Returns the issuers on the path that stays valid longest. `candidates` are valid at `now`.
-pub fn needed<'a>(chain: Chain<'_>, candidates: Vec<Issuer<'a>>, now: UnixTime) -> Vec<Issuer<'a>> {
-    let mut issuers = reachable(chain.own, candidates);
+pub fn needed<'a>(chain: Chain<'a>, candidates: Vec<Issuer<'a>>, now: UnixTime) -> Vec<Issuer<'a>> {
+    let Some(own) = Outline::of(chain.own) else {
+        return Vec::new();
+    };
+    let mut issuers = reachable(own.issuer, candidates);
     // Names decide, which saves the signatures' CPU time, unless two keys have one name.
     let is_ambiguous = issuers.iter().any(|one| {
         issuers.iter().any(|other| {
-            x509::raw_subject(one.der) == x509::raw_subject(other.der)
-                && x509::raw_key(one.der) != x509::raw_key(other.der)
+            one.outline.subject == other.outline.subject && one.outline.key != other.outline.key
         })
     });
-    issuers.sort_by_cached_key(|issuer| x509::not_after(issuer.der));
+    issuers.sort_by_key(|issuer| issuer.outline.not_after);
     let mut position = 0;
     while position < issuers.len() {
         let issuer = issuers.remove(position);
-        let rest = reachable(chain.own, issuers.clone());
+        let rest = reachable(own.issuer, issuers.clone());
         let has_root = rest.iter().any(|issuer| issuer.anchor.is_some());
         if !has_root || is_ambiguous && !is_verified(chain, &rest, now) {
             issuers.insert(position, issuer);
@@ -45,14 +61,14 @@ pub fn needed<'a>(chain: Chain<'_>, candidates: Vec<Issuer<'a>>, now: UnixTime) 
     issuers
 }
 
-/// Returns the candidates to which the names of issuers lead from a server's certificate.
-fn reachable<'a>(own: &[u8], mut candidates: Vec<Issuer<'a>>) -> Vec<Issuer<'a>> {
+/// Returns the candidates to which the names of issuers lead from the server's `issuer`.
+fn reachable<'a>(issuer: &'a [u8], mut candidates: Vec<Issuer<'a>>) -> Vec<Issuer<'a>> {
     let mut found = Vec::new();
-    let mut names = vec![x509::raw_issuer(own)];
+    let mut names = vec![issuer];
     while let Some(name) = names.pop() {
-        let named = candidates.extract_if(.., |issuer| x509::raw_subject(issuer.der) == name);
+        let named = candidates.extract_if(.., |issuer| issuer.outline.subject == name);
         for issuer in named.take(MAX_ISSUERS - found.len()) {
-            names.push(x509::raw_issuer(issuer.der));
+            names.push(issuer.outline.issuer);
             found.push(issuer);
         }
     }

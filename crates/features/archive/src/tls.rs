@@ -1,4 +1,6 @@
 //! Lets the PostgreSQL client use the project's TLS.
+//!
+//! `tokio-postgres-rustls` has no channel binding for certificates that are signed by RSA-PSS.
 
 use std::{
     io,
@@ -8,7 +10,7 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use ring::digest::{Algorithm, SHA256, SHA384, SHA512, digest};
+use heartprobe_http::x509;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::{
     Socket,
@@ -17,10 +19,7 @@ use tokio_postgres::{
 };
 use tokio_rustls::{
     TlsConnector, client,
-    rustls::{
-        ClientConfig,
-        pki_types::{ServerName, alg_id},
-    },
+    rustls::{ClientConfig, pki_types::ServerName},
 };
 
 /// The settings of TLS; `None` if the URL disables it.
@@ -35,20 +34,6 @@ impl Tls {
         }
         Self(config.map(Arc::new))
     }
-}
-
-/// Returns the hash function of a certificate's signature, which channel binding uses too
-/// (RFC 5929 §4.1). Ed25519 has none.
-fn signature_hash(certificate: &[u8]) -> Option<&'static Algorithm> {
-    /// Only the version and a serial number of 20 bytes precede the signature's algorithm.
-    const MAX_OFFSET: usize = 48;
-    let known = [
-        (&SHA256, [alg_id::ECDSA_SHA256, alg_id::RSA_PKCS1_SHA256, alg_id::RSA_PSS_SHA256]),
-        (&SHA384, [alg_id::ECDSA_SHA384, alg_id::RSA_PKCS1_SHA384, alg_id::RSA_PSS_SHA384]),
-        (&SHA512, [alg_id::ECDSA_SHA512, alg_id::RSA_PKCS1_SHA512, alg_id::RSA_PSS_SHA512]),
-    ];
-    let has = |id: &[u8]| certificate.windows(id.len()).take(MAX_OFFSET).any(|bytes| bytes == id);
-    known.into_iter().find_map(|(hash, ids)| ids.iter().any(|id| has(id)).then_some(hash))
 }
 
 /// The handshake with one host.
@@ -87,10 +72,8 @@ impl TlsStream for Encrypted {
     fn channel_binding(&self) -> ChannelBinding {
         let (_, session) = self.0.get_ref();
         let certificate = session.peer_certificates().and_then(<[_]>::first);
-        let hash = certificate.and_then(|der| Some(digest(signature_hash(der)?, der)));
-        hash.map_or_else(ChannelBinding::none, |hash| {
-            ChannelBinding::tls_server_end_point(hash.as_ref().to_vec())
-        })
+        let hash = certificate.and_then(|der| x509::end_point_hash(der));
+        hash.map_or_else(ChannelBinding::none, ChannelBinding::tls_server_end_point)
     }
 }
 

@@ -173,7 +173,7 @@ pub fn chain(
 /// Describes a certificate in the chain of the server's `own` one.
 fn describe(needed: NeededCertificate<'_>, own: &[u8]) -> Option<Certificate> {
     let NeededCertificate { der, is_root } = needed;
-    let expiry = x509::not_after(der)?;
+    let x509::Outline { not_before, not_after: expiry, .. } = x509::Outline::of(der)?;
     let shown = |name: Option<String>| {
         let name = name.unwrap_or_else(|| "unnamed".to_owned());
         name.chars().filter(|&c| !is_invisible(c)).take(MAX_NAME).collect()
@@ -185,6 +185,6 @@ fn describe(needed: NeededCertificate<'_>, own: &[u8]) -> Option<Certificate> {
         expiry,
         is_intermediate: der != own,
         is_root,
-        lifetime: x509::not_before(der).and_then(|start| expiry.checked_sub(start)),
+        lifetime: expiry.checked_sub(not_before),
     })
 }
