@@ -3,6 +3,7 @@
 //! If the end of a run is reported again with the same `rid` and result, the monitor takes it for a
 //! retry. After half of the job's period, or ten minutes at most, it counts as a new run.
 
+mod preview;
 mod rate_limit;
 mod relay;
 mod request;
@@ -18,7 +19,7 @@ use axum::{
     Router,
     body::{Body, HttpBody as _},
     extract::State,
-    http::{Method, StatusCode, Uri, header},
+    http::{HeaderMap, Method, StatusCode, Uri, header},
     response::IntoResponse as _,
     routing::get,
 };
@@ -52,6 +53,9 @@ const OK: (StatusCode, &str) = (StatusCode::OK, "OK");
 const UNKNOWN: (StatusCode, &str) =
     (StatusCode::NOT_FOUND, "not found: no job or service has this URL; see heartprobe beat-urls");
 
+const PREVIEW: (StatusCode, &str) =
+    (StatusCode::FORBIDDEN, "not recorded: this User-Agent is that of a link preview");
+
 /// The server for heartbeats by HTTP.
 pub struct BeatListener {
     live: Arc<Live>,
@@ -77,16 +81,23 @@ impl BeatListener {
                 "no job or service has a URL for heartbeats by HTTP; set url_secret_file in the configuration"
             );
         }
-        let answer =
-            async |State(listener): State<Arc<Self>>, method: Method, uri: Uri, mut body: Body| {
-                let (status, text) = listener.answer(&method, &uri, &mut body).await;
-                let patience =
-                    if status.is_client_error() { REFUSED_BODY_TIMEOUT } else { BODY_TIMEOUT };
-                read_tail(&mut body, patience).await;
-                let allowed =
-                    (status == StatusCode::METHOD_NOT_ALLOWED).then_some([(header::ALLOW, "POST")]);
-                (status, [(header::CACHE_CONTROL, "no-store")], allowed, text).into_response()
+        let answer = async |State(listener): State<Arc<Self>>,
+                            method: Method,
+                            uri: Uri,
+                            headers: HeaderMap,
+                            mut body: Body| {
+            let (status, text) = if preview::is_preview(&method, &headers) {
+                PREVIEW
+            } else {
+                listener.answer(&method, &uri, &mut body).await
             };
+            let patience =
+                if status.is_client_error() { REFUSED_BODY_TIMEOUT } else { BODY_TIMEOUT };
+            read_tail(&mut body, patience).await;
+            let allowed =
+                (status == StatusCode::METHOD_NOT_ALLOWED).then_some([(header::ALLOW, "POST")]);
+            (status, [(header::CACHE_CONTROL, "no-store")], allowed, text).into_response()
+        };
         let router =
             Router::new().fallback(get(answer).post(answer).put(answer)).with_state(self.into());
         server::serve(listener, access, router, std::future::pending()).await;
