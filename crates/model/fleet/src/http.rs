@@ -10,6 +10,8 @@ use std::{
     sync::Arc,
 };
 
+use probe_common::siphash::identity;
+
 use super::BodyPattern;
 
 const USER_AGENT: &str = concat!("heartprobe/", env!("CARGO_PKG_VERSION"));
@@ -31,6 +33,24 @@ pub struct HttpQuery {
     pub redirects: Option<RedirectTls>,
     /// Whether the TLS handshake is all, so that only `tls` and the `Host` count.
     pub is_handshake_only: bool,
+}
+
+/// One of the pages at an address and port.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Page<'a> {
+    is_https: bool,
+    host: Option<&'a str>,
+    path: &'a str,
+}
+
+impl Page<'_> {
+    /// Returns a longer name for a URL whose digest equals that of the `first` URL with this name.
+    /// A name has only 16 bits of the query's digest, so that it does not reveal a token.
+    pub fn longer_name(self, name: &str, first: Self) -> Option<String> {
+        let (_, digits) = name.rsplit_once("?redacted-")?;
+        let is_collision = digits.len() == 4 && self.path != first.path;
+        is_collision.then(|| format!("{name}{:08x}", identity(self.path) >> 32))
+    }
 }
 
 /// The settings for redirects to HTTPS.
@@ -72,6 +92,11 @@ impl HttpQuery {
         let mut headers = self.headers.iter();
         let (_, value) = headers.find(|(known, _)| known.eq_ignore_ascii_case(name))?;
         Some(value)
+    }
+
+    /// Returns what tells it from the other pages of one server.
+    pub fn page(&self) -> Page<'_> {
+        Page { is_https: self.tls.is_some(), host: self.header("host"), path: &self.path }
     }
 
     /// Returns the same request with this `Host`.

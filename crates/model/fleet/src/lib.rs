@@ -69,7 +69,7 @@ pub use self::{
     difference::{FleetChange, difference},
     hash::mix,
     host_services::ServicesByTarget,
-    http::{HttpQuery, RedirectTls, TlsHandle},
+    http::{HttpQuery, Page, RedirectTls, TlsHandle},
     id::{ServiceId, ShownTarget, TargetId},
     identity::Identity,
     index::Index,

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 use probe_common::index::TargetIndex;
 
 use super::{
-    Fleet, Identity, Name, NameHolders, Origin, Target, TargetId,
+    Fleet, HttpQuery, Identity, Name, NameHolders, Origin, Page, Target, TargetId,
     numbers::{Numbers, hash},
 };
 
@@ -18,6 +18,15 @@ pub struct AmbiguousName {
     /// The full names of the holder and of another host, each with its list.
     hosts: [(Arc<str>, String); 2],
     is_holder_listed_first: bool,
+}
+
+/// The targets whose names are not distinct.
+#[derive(Default)]
+struct Renames {
+    /// By name, and in the order of the lists.
+    namesakes: Vec<Vec<TargetIndex>>,
+    /// The URLs whose digest equals that of an earlier one, with their new names.
+    urls: Vec<(TargetIndex, String)>,
 }
 
 /// By group and plain name.
@@ -58,29 +67,32 @@ impl Fleet {
         holders: NameHolders<'_>,
         list_of: impl Fn(TargetIndex) -> String,
     ) -> Vec<TargetIndex> {
-        let namesakes = self.namesakes();
+        let Renames { namesakes, urls } = self.find_renames();
         let names =
             namesakes.iter().filter_map(|hosts| self.ambiguous_name(hosts, holders, &list_of));
         self.index.ambiguous_names =
             Arc::new(names.map(|name| (name.plain.clone(), name)).collect());
-        let namesakes = namesakes.concat();
+        let full_names = namesakes.iter().flatten();
+        let full_names = full_names.filter_map(|&at| Some((at, full_name(self.target(at)?))));
+        let renames: Vec<_> = full_names.chain(urls).collect();
         let mut repeated = self.patch_limits.repeated.to_vec();
-        for index in &namesakes {
+        let mut renamed = Vec::new();
+        for (index, distinct) in renames {
             let Some(target) = &mut self.targets[index.get()] else {
                 continue;
             };
             // A change of any namesake can change the names of the others.
             repeated.push(hash(&Identity::of(target)));
-            let distinct = full_name(target).into();
             match &mut target.name {
-                Name::Given(name) => *name = distinct,
-                Name::Alias(alias) => alias.name = distinct,
+                Name::Given(name) => *name = distinct.into(),
+                Name::Alias(alias) => alias.name = distinct.into(),
                 Name::Address | Name::Dns(_) => {}
             }
+            renamed.push(index);
         }
         repeated.sort_unstable();
         self.patch_limits.repeated = repeated.into();
-        namesakes
+        renamed
     }
 
     fn ambiguous_name(
@@ -172,8 +184,12 @@ impl Fleet {
         target.map_or(written, |target| self.id_of(target))
     }
 
-    /// Returns the targets to rename, by name and in the order of the lists.
-    fn namesakes(&self) -> Vec<Vec<TargetIndex>> {
+    /// Returns the page that an HTTP or TLS probe asks for.
+    pub(super) fn page_of(&self, target: &Target) -> Option<Page<'_>> {
+        self.class_of(target).http.as_ref().map(HttpQuery::page)
+    }
+
+    fn find_renames(&self) -> Renames {
         let key = |target: &Target| hash(&self.identity(target));
         let named = self.iter().filter(|(_, target)| target.name.text().is_some());
         let numbers = Numbers::new(named.map(|(index, target)| (key(target), index.0)));
@@ -182,7 +198,7 @@ impl Fleet {
             target.origin == Origin::Listed && self.class_of(target).services.is_empty()
         };
         let mut seen = foldhash::HashSet::default();
-        let mut namesakes = Vec::new();
+        let mut renames = Renames::default();
         for (_, target) in numbers.repeated().into_iter().filter_map(entry) {
             let identity = self.identity(target);
             if !seen.insert(identity) {
@@ -194,10 +210,14 @@ impl Fleet {
             if all.iter().all(|(_, other)| may_be_renamed(other))
                 && all.iter().any(|(_, other)| other.endpoint() != endpoint)
             {
-                namesakes.push(all.iter().map(|&(index, _)| index).collect());
+                renames.namesakes.push(all.iter().map(|&(index, _)| index).collect());
+            } else if let Some(first) = self.page_of(all[0].1) {
+                renames.urls.extend(all.iter().filter_map(|&(index, url)| {
+                    Some((index, self.page_of(url)?.longer_name(url.name.text()?, first)?))
+                }));
             }
         }
-        namesakes
+        renames
     }
 }
 

@@ -95,8 +95,9 @@ impl Fleet {
     }
 
     /// Removes the duplicates of a target within its group. The holder of the name stays, or else the
-    /// first. Returns a message and the former index for each duplicate with another endpoint.
-    /// Namesakes with services that `share_list` get none, because its reader has reported them.
+    /// first. Returns a message and the former index for each duplicate with another endpoint or
+    /// page. Namesakes with services that `share_list` get none, because its reader has reported
+    /// them.
     pub fn drop_repeated(
         &mut self,
         holders: NameHolders<'_>,
@@ -128,6 +129,12 @@ impl Fleet {
                     let name = target.label();
                     let what = format!(
                         "duplicate name {name}: it is also that of {other}, so {host} is not probed"
+                    );
+                    problems.push((index, what));
+                } else if host == other && fleet.page_of(target) != fleet.page_of(holder) {
+                    let name = target.label();
+                    let what = format!(
+                        "duplicate name {name}: several pages of {host} have it, so only the first is probed"
                     );
                     problems.push((index, what));
                 }

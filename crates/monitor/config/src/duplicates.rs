@@ -3,13 +3,28 @@
 use std::{collections::BTreeMap, fmt, hash::BuildHasher as _, net::IpAddr};
 
 use foldhash::{HashMap, HashSet, quality::RandomState};
-use heartprobe_fleet::{Class, Identity};
+use heartprobe_fleet::{Class, HttpQuery, Identity};
 use heartprobe_yaml::{
     Node,
     problem::{Path, Place, Problems},
 };
 
 use super::ConfiguredTarget;
+
+/// Lengthens the name of each URL whose digest equals that of an earlier one.
+pub(super) fn rename_urls(targets: &mut [ConfiguredTarget], classes: &[Class]) {
+    let mut pages = HashMap::default();
+    for target in targets {
+        if let Some(query) = &classes[target.class.get()].http
+            && let Some(name) = &mut target.name
+        {
+            let first = *pages.entry(name.clone()).or_insert(query.page());
+            if let Some(longer) = query.page().longer_name(name, first) {
+                *name = longer.into();
+            }
+        }
+    }
+}
 
 /// Reports targets of one group that have the same host and port, and hosts that have the same name.
 pub(super) fn find_targets(
@@ -24,7 +39,7 @@ pub(super) fn find_targets(
         let target = &targets[number as usize];
         // One server can have several paths and virtual hosts.
         let query = classes[target.class.get()].http.as_ref();
-        let page = query.map(|query| (&*query.path, query.header("host")));
+        let page = query.map(HttpQuery::page);
         (target.host.id(), (target.port, page), number)
     };
     order.sort_unstable_by(|a, b| key(a).cmp(&key(b)));

@@ -56,7 +56,7 @@ pub use self::{
     budget::MOST_TARGETS,
     cluster::ClusterConfig,
     listed::{ReadList, add_listed},
-    listing::Listing,
+    listing::{Listing, Skipped},
     patch::patch_listed,
     services::Beats,
     source::{TargetLists, TargetSource},

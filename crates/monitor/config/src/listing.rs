@@ -42,6 +42,9 @@ pub struct Skipped {
     pub count: usize,
     /// The place of each of the first hundred, and what is wrong with it.
     pub reasons: Vec<String>,
+    /// Names the addresses of the other family. They are not counted, because one list can serve a
+    /// group for each family.
+    pub other_family: Option<String>,
 }
 
 impl Skipped {
@@ -49,6 +52,9 @@ impl Skipped {
     pub fn log(&self) {
         for reason in &self.reasons {
             tracing::warn!("skipped an entry of a list: {reason}");
+        }
+        if let Some(what) = &self.other_family {
+            tracing::warn!("{what}");
         }
     }
 }

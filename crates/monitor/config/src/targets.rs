@@ -145,6 +145,7 @@ impl Targets<'_> {
             }
         }
         let complete = problems.len() == before;
+        duplicates::rename_urls(&mut self.all[first..], self.classes);
         duplicates::find_targets(
             &self.all[first..],
             self.classes,

@@ -5,9 +5,10 @@ use std::{path, sync::Arc};
 
 use foldhash::{HashMap, HashSet};
 use heartprobe_fleet::{
-    LabelSet,
+    HttpQuery, LabelSet,
     relabel::{Labels, try_relabel},
 };
+use heartprobe_http::redact;
 use heartprobe_yaml::{
     Node, Value,
     problem::{INVISIBLE, Path, Place, Problems},
@@ -43,7 +44,7 @@ type Endpoint = (TargetHost, u16);
 struct NamedTarget {
     /// As listed.
     text: Box<str>,
-    virtual_host: Option<Box<str>>,
+    query: HttpQuery,
 }
 
 /// Makes a listing from one item after the other.
@@ -60,10 +61,12 @@ pub struct ListReader<'a> {
     /// The names and values of labels, each stored once.
     texts: HashSet<Arc<str>>,
     /// The names that relabel rules have given, where `NAME@ENDPOINT` cannot make them distinct:
-    /// those of the virtual hosts at one endpoint.
+    /// those of the pages at one endpoint.
     names: HashMap<(Box<str>, Endpoint), NamedTarget>,
     /// The first target with services of each given name: its text as listed, and its endpoint.
     service_hosts: HashMap<Box<str>, (Box<str>, Endpoint)>,
+    /// The first entry that the group's address family excludes, and the number of such entries.
+    other_family: Option<(String, usize)>,
     /// Whether some target was valid, or was dropped by a rule.
     has_valid_target: bool,
     skipped: Problems,
@@ -88,6 +91,7 @@ impl<'a> ListReader<'a> {
             texts: HashSet::default(),
             names: HashMap::default(),
             service_hosts: HashMap::default(),
+            other_family: None,
             has_valid_target: false,
             skipped: Problems::new(file),
             refusal: None,
@@ -145,8 +149,18 @@ impl<'a> ListReader<'a> {
         self.listing.shrink_to_fit();
         self.file.clone_into(&mut self.listing.file);
         self.listing.size = self.trial.budget.used();
+        let other_family = self.other_family.map(|(first, count)| {
+            let more = if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
+            format!(
+                "{}: group {} skips {first}{more}, because its address_family or source_address \
+                 demands the other address family",
+                self.file.display(),
+                self.trial.rules.name
+            )
+        });
+        let count = self.skipped.len();
         self.listing.skipped =
-            Skipped { count: self.skipped.len(), reasons: self.skipped.into_errors().0 };
+            Skipped { count, reasons: self.skipped.into_errors().0, other_family };
         Some(self.listing)
     }
 
@@ -257,6 +271,9 @@ impl<'a> ListReader<'a> {
         // Numbering the labels of a large list takes time, and only overrides can make them invalid.
         let labels = self.trial.rules.overrides.match_labels().then(|| labels.clone());
         self.trial.add_listed(target, labels.unwrap_or_default())?;
+        if self.trial.all.is_empty() {
+            self.other_family.get_or_insert_with(|| (redact(&target.text), 0)).1 += 1;
+        }
         let (Some(_), Some(tried)) = (&target.name, self.trial.all.pop()) else {
             return Ok(());
         };
@@ -266,35 +283,34 @@ impl<'a> ListReader<'a> {
             let (first, (host, port)) = self
                 .service_hosts
                 .entry(name.clone())
-                .or_insert_with(|| ((*target.text).into(), (tried.host.clone(), tried.port)));
+                .or_insert_with(|| (redact(&target.text).into(), (tried.host.clone(), tried.port)));
             if (host.id(), *port) != (tried.host.id(), tried.port) {
                 // Both stay in the listing, because only the fleet knows which holds the name.
                 let what = format!(
                     "duplicate name {name}: it is also that of {first}, so {} is not probed; if \
                      it had the name before, {first} is skipped instead",
-                    target.text
+                    redact(&target.text)
                 );
                 self.skipped.add(target.place, path, what);
                 return Ok(());
             }
         }
-        if class.http.is_none() {
+        let Some(query) = &class.http else {
             return Ok(());
-        }
+        };
         let endpoint = (tried.host, tried.port);
-        let virtual_host = target.virtual_host.as_deref().map(Box::from);
-        let first = self.names.entry((name.clone(), endpoint)).or_insert_with(|| NamedTarget {
-            text: (*target.text).into(),
-            virtual_host: virtual_host.clone(),
-        });
-        if first.virtual_host == virtual_host {
+        let first = self
+            .names
+            .entry((name.clone(), endpoint))
+            .or_insert_with(|| NamedTarget { text: (*target.text).into(), query: query.clone() });
+        if first.query.page() == query.page() {
             return Ok(());
         }
-        let virtual_host = virtual_host.map(|host| format!(" for {host}"));
+        let virtual_host = target.virtual_host.as_ref().map(|host| format!(" for {host}"));
         Err(ItemError::Wrong(format!(
             "duplicate name {name}: it is also that of {}, so {}{} is not probed",
-            first.text,
-            target.text,
+            redact(&first.text),
+            redact(&target.text),
             virtual_host.unwrap_or_default()
         )))
     }

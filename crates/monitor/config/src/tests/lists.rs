@@ -183,3 +183,56 @@ fn large_list_with_labels_is_read_and_shares_their_texts() {
     let [first, last] = [0, COUNT - 1].map(|set| &fleet.labels[set][0].1);
     assert!(Arc::ptr_eq(first, last));
 }
+
+#[test]
+fn urls_with_the_same_digest_are_all_probed() {
+    let urls: Vec<_> = (0..1_000).map(|id| format!("http://192.0.2.1/p?id={id}")).collect();
+    let list = |urls: &[String]| json!([{"targets": urls}]).to_string();
+    let (one_list, skipped) = listed("probe: http", "a.json", &list(&urls)).unwrap();
+    assert_eq!((one_list.len(), skipped.len()), (1_000, 0));
+    assert!(one_list[130].starts_with("http://192.0.2.1/p?redacted-28e8 "));
+    let is_longer = |name: &&String| name.len() > one_list[130].len();
+    assert_eq!(one_list.iter().filter(is_longer).count(), 13);
+
+    let (_folder, config) = folder(&format!("probe: http, targets: {}", json!(urls)), &[]);
+    assert_eq!(targets(&fleet(config).unwrap()), one_list);
+    let group = format!(
+        "probe: http, targets: {}, file_sd_configs: [{{files: [t/*.json]}}]",
+        json!(urls[..150])
+    );
+    let lists = [("a.json", &*list(&urls[100..500])), ("b.json", &list(&urls))];
+    let (_folder, config) = folder(&group, &lists);
+    assert_eq!(targets(&fleet(config).unwrap()), one_list);
+}
+
+#[test]
+fn second_page_with_one_name_is_reported() {
+    let group = format!("probe: http, {NAMED}");
+    let list = |urls: &[&str]| json!([{"targets": urls, "labels": {"__name": "shop"}}]).to_string();
+    let login = "http://192.0.2.1:81/login";
+    for second in ["http://192.0.2.1:81/cart?sesame", "https://192.0.2.1:81/login"] {
+        let (probed, skipped) = listed(&group, "a.json", &list(&[login, login, second])).unwrap();
+        assert_eq!((probed.len(), skipped.len()), (1, 1), "{skipped:?}");
+        assert!(skipped[0].contains("is not probed") && !skipped[0].contains("sesame"));
+
+        let group = format!("file_sd_configs: [{{files: [t/*.json]}}], {group}");
+        let lists = [("a.json", &*list(&[login])), ("b.json", &list(&[second]))];
+        let (_folder, mut config) = folder(&group, &lists);
+        let lists = config.read_lists(false).unwrap();
+        let problems = config.find_duplicate_names(&lists).concat();
+        assert!(problems.contains("b.json: duplicate name shop"), "{problems}");
+    }
+}
+
+#[test]
+fn addresses_of_the_other_family_are_named_but_are_no_error() {
+    let (folder, config) = folder(
+        "source_address: 192.0.2.9, file_sd_configs: [{files: [t/a.yml]}]",
+        &[("a.yml", "- targets: [192.0.2.1, '2001:db8::1', '2001:db8::2']")],
+    );
+    let source = &config.sources[0];
+    let text = source.text(&folder.path().join("t/a.yml"));
+    let skipped = source.read("a.yml".as_ref(), &text).unwrap().skipped;
+    assert!(skipped.other_family.unwrap().contains("skips 2001:db8::1 and 1 more"));
+    assert_eq!(skipped.count, 0);
+}

@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use heartprobe_config::{Listing, TargetLists, TargetSource};
+use heartprobe_config::{Listing, Skipped, TargetLists, TargetSource};
 use heartprobe_metrics::MonitorMetrics;
 use heartprobe_net::udp::{Waker, wait};
 use heartprobe_os::{
@@ -60,7 +60,7 @@ pub(super) struct FileState {
     /// The last error that was logged.
     logged_error: Option<String>,
     /// What was logged of its invalid entries.
-    skipped: Vec<String>,
+    skipped: Skipped,
 }
 
 impl Reader {
@@ -297,9 +297,9 @@ impl FileState {
                     let file = listing.file.display();
                     tracing::info!(path = %file, "targets of {file} are up to date again");
                 }
-                if self.skipped != listing.skipped.reasons {
+                if self.skipped != listing.skipped {
                     listing.skipped.log();
-                    self.skipped.clone_from(&listing.skipped.reasons);
+                    self.skipped.clone_from(&listing.skipped);
                 }
                 let is_new = self.listing.as_ref() != Some(&listing);
                 if is_new {
