@@ -121,6 +121,76 @@ fn failed_job_has_an_incident_and_leaves_its_host_up() {
 }
 
 #[test]
+fn spelling_of_a_host_name_does_not_matter() {
+    require_root!();
+    let net = Net::new();
+    // The senders have none of these addresses, as behind NAT.
+    let config = "
+groups:
+  - name: g
+    pings: off
+    services: [app]
+    targets:
+      - {name: DB-1.example.org, address: 198.19.7.1}
+      - {name: sql-1.example.org, address: 198.19.7.2}
+      - {name: web-1.example.org., address: 198.19.7.3}
+      - {name: mail-1, address: 198.19.7.4}
+keys: {current: cluster-key}
+jobs:
+  - {name: backup, hosts: group=g, every: 1d}
+  - {name: backup, host: MAIL-1, every: 1d}
+";
+    let files = folder_with_key('1');
+    let key = files.path().join("cluster-key");
+    let daemon = Daemon::run_in(files, &net.monitor, config);
+    until_job(&daemon, "backup", "pending");
+    let report = |arguments: &[&str]| {
+        let mut beat = heartprobe();
+        beat.args(["beat", "--to", "198.18.0.1", "--key"]).arg(&key).args(arguments);
+        let (code, log) = run(&net, beat);
+        assert_eq!(code, Some(0), "{arguments:?}: {log}");
+    };
+    let jobs = || json(&daemon, "jobs")["jobs"].as_array().unwrap().clone();
+    poll(WITHIN, || (jobs().len() >= 4).then_some(())).unwrap();
+    for host in ["db-1", "SQL-1", "web-1.example.org", "Mail-1"] {
+        report(&["--host", host, "--job", "backup"]);
+    }
+    assert!(jobs().iter().all(|job| job["state"] == "ok"), "{:#?}", jobs());
+
+    for (host, target) in [("db-1.example.org", "DB-1.example.org"), ("MAIL-1", "mail-1")] {
+        report(&["--host", host, "--service", "app", "--ack"]);
+        daemon.until_state(target, State::Up);
+    }
+    let added = printed(&net.monitor, "maintenance add Mail-1. --for 1h --reason disk");
+    assert!(added.contains("g/mail-1"), "{added}");
+    let is_covered = |job: &Value| job["maintenance"] == true;
+    poll(WITHIN, || jobs().iter().any(is_covered).then_some(())).unwrap();
+}
+
+#[test]
+fn link_preview_does_not_resolve_a_failed_job() {
+    require_root!("curl");
+    let net = Net::new();
+    let files = folder();
+    write_secrets(files.path());
+    let config = "jobs: [{name: backup, every: 1d, token_file: uuid}]";
+    let daemon = Daemon::run_by_in(listening(), files, &net.monitor, config);
+    let request = |path: &str, options: &[&str]| {
+        let mut curl = Command::new("curl");
+        curl.args(["-s", "-o", "/dev/null", "-w", "%{http_code}"]).args(options);
+        let output = net.monitor.enter(|| curl.arg(format!("{BEATS}/{UUID}{path}")).output());
+        String::from_utf8(output.unwrap().stdout).unwrap()
+    };
+    assert_eq!(request("/1", &[]), "200");
+    let slack = "Slackbot-LinkExpanding 1.0 (+https://api.slack.com/robots)";
+    assert_eq!(request("", &["--head", "--user-agent", slack]), "403");
+    assert_eq!(request("", &["--user-agent", slack]), "403");
+    assert_eq!(until_job(&daemon, "backup", "failed")["runs"].as_array().unwrap().len(), 1);
+    assert_eq!(request("", &["--head"]), "200");
+    until_job(&daemon, "backup", "ok");
+}
+
+#[test]
 fn output_of_a_selected_job_reaches_only_the_rule_that_asks() {
     require_root!();
     let net = Net::new();

@@ -5,8 +5,11 @@ mod saves;
 mod survey;
 
 use std::{
+    borrow::Cow,
     collections::{BTreeMap, HashMap, HashSet},
+    net::IpAddr,
     ops::Range,
+    ptr,
     sync::{
         Arc, Mutex,
         atomic::{
@@ -20,6 +23,7 @@ use std::{
 use arc_swap::ArcSwap;
 use heartprobe_fleet::Fleet;
 use heartprobe_rows::key_id::SharedKeyId;
+use heartprobe_values::host_name;
 use probe_common::siphash::identity;
 
 pub use self::{
@@ -78,6 +82,39 @@ struct JobTable {
     by_identity: HashMap<[u64; 2], Entry>,
 }
 
+impl JobTable {
+    /// Accepts these spellings of each host's name, with and without its domain, which hosts often
+    /// omit. An alias that several hosts have stands for none, and earlier identities stay.
+    fn add_aliases<const N: usize>(
+        &mut self,
+        fleet: Option<&Fleet>,
+        spell: fn(&str) -> [Cow<'_, str>; N],
+    ) {
+        let mut aliases: HashMap<[u64; 2], Vec<&Entry>> = HashMap::new();
+        for entry @ Entry { job, .. } in &self.jobs {
+            let plain = fleet.and_then(|fleet| job.plain_host(fleet));
+            let Some(host) = plain.or(job.host.as_deref()) else {
+                continue;
+            };
+            let is_name = host.parse::<IpAddr>().is_err();
+            let short = host.split_once('.').map(|(short, _)| short);
+            let names = [Some(host), if is_name { short } else { None }];
+            let [_, job] = job.identity();
+            for name in names.into_iter().flatten().flat_map(spell) {
+                let owners = aliases.entry([identity(&name), job]).or_default();
+                if owners.last().is_none_or(|last| !ptr::eq(*last, entry)) {
+                    owners.push(entry);
+                }
+            }
+        }
+        for (identity, entries) in aliases {
+            if let [entry] = *entries {
+                self.by_identity.entry(identity).or_insert_with(|| entry.clone());
+            }
+        }
+    }
+}
+
 /// All jobs. Each record follows a step of the clock when it is next used, so no reader sees times of two clocks.
 #[derive(Debug)]
 pub struct JobBoard {
@@ -129,25 +166,8 @@ impl JobBoard {
             table.by_identity.insert(job.identity(), entry.clone());
             table.jobs.push(entry);
         }
-        // Hosts often call themselves without their domain. A short name that several have stands for none.
-        let mut short: HashMap<[u64; 2], Vec<&Entry>> = HashMap::new();
-        for entry @ Entry { job, .. } in &table.jobs {
-            let plain = fleet.and_then(|fleet| job.plain_host(fleet));
-            if let Some(host) = plain {
-                short.entry([identity(host), job.identity()[1]]).or_default().push(entry);
-            }
-            let name = plain
-                .or(job.host.as_deref())
-                .filter(|host| host.parse::<std::net::IpAddr>().is_err());
-            if let Some((host, _)) = name.and_then(|host| host.split_once('.')) {
-                short.entry([identity(host), job.identity()[1]]).or_default().push(entry);
-            }
-        }
-        for (identity, entries) in short {
-            if let [entry] = *entries {
-                table.by_identity.entry(identity).or_insert_with(|| entry.clone());
-            }
-        }
+        table.add_aliases(fleet, |name| [name.into()]);
+        table.add_aliases(fleet, host_name::usual_spellings);
         self.table.store(table.into());
         self.version.fetch_add(1, SeqCst);
     }

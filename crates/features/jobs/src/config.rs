@@ -1,6 +1,12 @@
 //! The keys `jobs` and `url_secret_file`.
 
-use std::{collections::HashSet, fmt, ops::RangeInclusive, sync::Arc, time::Duration};
+use std::{
+    collections::{HashMap, HashSet},
+    fmt,
+    ops::RangeInclusive,
+    sync::Arc,
+    time::Duration,
+};
 
 use heartprobe_config::{
     calendar::{read_cron, read_line, read_time_zone, require},
@@ -13,6 +19,7 @@ use heartprobe_incident_types::Severity;
 use heartprobe_os::clock;
 use heartprobe_values::{
     duration::rounded,
+    host_name,
     table::{Alignment, write_table},
 };
 use heartprobe_yaml::{Field, keys};
@@ -93,17 +100,30 @@ impl JobSettings {
         let mut search = TargetSearch::new(fleet);
         let mut ids: HashSet<_> = jobs.iter().map(|job| job.id()).collect();
         let configured = ids.clone();
+        let normal_id = |job: &Job| {
+            (
+                job.host.as_deref().map(|host| host_name::normalize(host).into_owned()),
+                job.name.clone(),
+            )
+        };
+        let mut spellings: HashMap<_, _> =
+            jobs.iter().map(|job| (normal_id(job), job.clone())).collect();
         for (selector, job) in &self.selected {
             let found = search.find(selector);
-            let targets = found.iter().filter_map(|index| fleet.target(TargetIndex(index)));
-            for (done, target) in (0..).zip(targets) {
+            let targets = found.iter().map(TargetIndex);
+            let targets = targets.filter_map(|index| Some((index, fleet.target(index)?)));
+            for (done, (index, target)) in (0..).zip(targets) {
                 let job = Job {
                     group: Some(fleet.group_of(target).name.clone()),
                     ..job.on(target.label().to_string())
                 };
                 let plain = fleet.plain_name(target).map(|host| job.on(host.into()).id());
                 let has_own_entry = plain.is_some_and(|id| configured.contains(&id));
-                if has_own_entry || !ids.insert(job.id()) {
+                let has_job = |known: &Arc<Job>| known.targets(fleet).contains(&index);
+                if has_own_entry
+                    || !ids.insert(job.id())
+                    || spellings.get(&normal_id(&job)).is_some_and(has_job)
+                {
                     continue;
                 }
                 if jobs.len() == MAX_WITH_HOSTS {
@@ -111,7 +131,9 @@ impl JobSettings {
                         found.len() - done;
                     break;
                 }
-                jobs.push(job.into());
+                let job = Arc::new(job);
+                spellings.entry(normal_id(&job)).or_insert_with(|| job.clone());
+                jobs.push(job);
             }
         }
         for error in search.errors() {

@@ -6,9 +6,9 @@ use heartprobe_values::egress::AddressSets;
 use probe_common::index::{ServiceIndex, TargetIndex};
 
 use super::{
-    Fleet, Service, SharedAddresses, SharedNames, TargetId, host_services::ServicesByTarget,
-    name_search::NameIndex, namesakes::AmbiguousNames, numbers::Numbers, parents::ParentsOfClasses,
-    unwatched_services::UnwatchedService,
+    Fleet, HostSpellings, Service, SharedAddresses, SharedNames, TargetId,
+    host_services::ServicesByTarget, name_search::NameIndex, namesakes::AmbiguousNames,
+    numbers::Numbers, parents::ParentsOfClasses, unwatched_services::UnwatchedService,
 };
 
 /// Returns the part of a key that a target has in common with its services.
@@ -28,6 +28,8 @@ pub struct Index {
     other_keys: OnceLock<Numbers>,
     services: OnceLock<Arc<ServicesByTarget>>,
     pub(super) names: NameIndex,
+    pub(super) unusual_spellings: OnceLock<Numbers>,
+    pub(super) host_spellings: OnceLock<Arc<HostSpellings>>,
     pub(super) parents: ParentsOfClasses,
     pub(super) shared_names: OnceLock<Arc<SharedNames>>,
     pub(super) unwatched_services: OnceLock<Vec<UnwatchedService>>,

@@ -38,6 +38,7 @@ mod set;
 mod shared_addresses;
 mod shared_names;
 pub mod shares;
+mod spellings;
 mod target;
 mod unknown_services;
 mod unnumbered;
@@ -86,6 +87,7 @@ pub use self::{
     set::TargetSet,
     shared_addresses::SharedAddresses,
     shared_names::{Claim, SharedNames},
+    spellings::HostSpellings,
     target::{Alias, Label, Name, Origin, Target},
     unknown_services::UnknownServices,
     unread::UnreadList,

@@ -5,6 +5,7 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
+use heartprobe_values::host_name;
 use probe_common::index::TargetIndex;
 
 use super::{
@@ -96,7 +97,7 @@ impl Fleet {
 
 /// `gw` and `gw@192.0.2.1` can mean the same target, so they have the same key.
 fn key(name: &str) -> u32 {
-    hash(&name.split('@').next())
+    hash(&name.split('@').next().map(host_name::normalize))
 }
 
 #[cfg(test)]

@@ -145,10 +145,15 @@ impl Fleet {
     /// Works like [`Self::is_called`], for several names.
     pub fn is_called_any(&self, target: &Target, names: &[impl AsRef<str>]) -> bool {
         let plain = self.plain_name(target);
+        let is_meant = |name: &str| {
+            let id = TargetId { group: self.group_of(target).name.clone(), target: name.into() };
+            self.find_written(&id).and_then(|index| self.target(index)) == Some(target)
+        };
         target.label().with_text(|label| {
             names.iter().any(|name| {
                 let name: &str = name.as_ref();
-                label == name || plain == Some(name) || has_full_name(target, name)
+                let is_exact = label == name || plain == Some(name) || has_full_name(target, name);
+                is_exact || self.is_spelling_of(target, name) && is_meant(name)
             })
         })
     }
@@ -169,6 +174,10 @@ impl Fleet {
     /// Finds a target as a user writes it. Both `gw` and `gw@192.0.2.1` keep their meaning while
     /// namesakes come and go. Stored ids need [`Self::find`], which is exact.
     pub fn find_written(&self, id: &TargetId) -> Option<TargetIndex> {
+        self.find_as_spelled(id).or_else(|| self.find_respelled(id))
+    }
+
+    pub(super) fn find_as_spelled(&self, id: &TargetId) -> Option<TargetIndex> {
         let find =
             |target: &str| self.find(&TargetId { group: id.group.clone(), target: target.into() });
         let exact_or_first = self.find(id).or_else(|| find(self.holder_of(id)?));

@@ -36,6 +36,7 @@ impl Stage {
         new.parents(ClassIndex::default());
         new.shared_addresses();
         new.shared_names();
+        new.host_spellings();
         new.unwatched_services();
         let fleet = Arc::new(new);
         Self { fleet, changes }

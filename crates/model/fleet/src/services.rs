@@ -12,7 +12,7 @@ use probe_common::{
     siphash::identity,
 };
 
-use super::{Class, Fleet, Group, Name, Origin, Target, renumber::renumber};
+use super::{Class, Fleet, Group, HostSpellings, Name, Origin, Target, renumber::renumber};
 
 /// The group of adopted hosts.
 pub const AUTO_GROUP: &str = "auto";
@@ -258,6 +258,7 @@ pub(super) struct HostLookup {
     addresses: HashMap<IpAddr, TargetIndex>,
     /// The discovered hosts whose name leads to another host, by name and address.
     located: HashMap<(u64, IpAddr), TargetIndex>,
+    spellings: HostSpellings,
 }
 
 impl HostLookup {
@@ -313,13 +314,14 @@ impl HostLookup {
                 }
             }
         }
-        Self { names, addresses, located }
+        Self { names, addresses, located, spellings: HostSpellings::of(fleet) }
     }
 
     pub(super) fn find(&self, one: &Adopted) -> Option<TargetIndex> {
         let namesake = self.located.get(&(one.identity[0], one.source));
         let by_name = namesake.or_else(|| self.names.get(&one.identity[0]));
-        by_name.or_else(|| self.addresses.get(&one.source)).copied()
+        let found = by_name.or_else(|| self.addresses.get(&one.source));
+        found.or_else(|| self.names.get(&self.spellings.get(one.identity[0])?)).copied()
     }
 }
 

@@ -4,7 +4,10 @@
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
 use foldhash::{HashMap, HashSet};
-use heartprobe_values::egress::{AddressFamily, AddressSets, HostAddresses};
+use heartprobe_values::{
+    egress::{AddressFamily, AddressSets, HostAddresses},
+    host_name,
+};
 use probe_common::{index::TargetIndex, siphash::identity};
 
 use super::{
@@ -233,7 +236,7 @@ impl Fleet {
 
     fn locations(&self, target: &Target) -> Vec<Location> {
         let name = self.locating_name(target);
-        let name = name.map(|name| Location::Dns(name.trim_end_matches('.').to_ascii_lowercase()));
+        let name = name.map(|name| Location::Dns(host_name::normalize(name).into()));
         self.addresses_of(target).map(Location::Ip).chain(name).collect()
     }
 

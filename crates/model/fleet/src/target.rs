@@ -6,6 +6,7 @@ use std::{
     net::{IpAddr, SocketAddr},
 };
 
+use heartprobe_values::host_name;
 use probe_common::{index::ClassIndex, wire::REFLECTOR_PORT};
 
 use super::TargetAddress;
@@ -126,9 +127,9 @@ impl Target {
             let unnamed = Self { address: self.address, ..Self::default() };
             return unnamed.label().to_string();
         };
-        let host = host.trim_end_matches('.').to_ascii_lowercase();
+        let host = host_name::normalize(host);
         match self.port() {
-            REFLECTOR_PORT => host,
+            REFLECTOR_PORT => host.into(),
             port => format!("{host}:{port}"),
         }
     }

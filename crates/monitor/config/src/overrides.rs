@@ -9,6 +9,7 @@ use heartprobe_fleet::LabelSet;
 use heartprobe_values::{
     address,
     address::{AddressKind, ParsedAddress},
+    host_name,
 };
 use heartprobe_yaml::{
     Field, keys,
@@ -31,7 +32,7 @@ pub(super) struct Overrides {
     list: Vec<Override>,
     /// By what they match; an address is the smallest network.
     networks: JointPrefixMap<IpNet, Vec<usize>>,
-    /// By the DNS name or the name of a target, see [`name_key`].
+    /// By the DNS name or the name of a target, normalized.
     names: HashMap<String, Vec<usize>>,
     /// By the first label that they ask for.
     labels: HashMap<Label, Vec<(usize, LabelSet)>>,
@@ -121,7 +122,9 @@ impl Overrides {
         let numbers = match kind {
             AddressKind::Ip(ip, _) => self.networks.entry(ip.into()).or_default(),
             AddressKind::Network(net) => self.networks.entry(net).or_default(),
-            AddressKind::Name(name) => self.names.entry(name_key(name)).or_default(),
+            AddressKind::Name(name) => {
+                self.names.entry(host_name::normalize(name).into()).or_default()
+            }
         };
         numbers.push(self.list.len());
         Ok(())
@@ -159,7 +162,7 @@ impl Overrides {
             TargetHost::Name(_) => chosen.extend(self.names.get(host.id().1).into_iter().flatten()),
         }
         if let Some(name) = name.filter(|_| !self.names.is_empty()) {
-            chosen.extend(self.names.get(&name_key(name)).into_iter().flatten());
+            chosen.extend(self.names.get(&*host_name::normalize(name)).into_iter().flatten());
         }
         chosen.sort_unstable();
         // The name can be that in DNS, too.
@@ -181,9 +184,4 @@ impl Overrides {
             problems.add(one.place, &one.path, what);
         }
     }
-}
-
-/// Returns a name as it is compared: as in DNS, in any case and with or without a dot at its end.
-fn name_key(name: &str) -> String {
-    name.trim_end_matches('.').to_ascii_lowercase()
 }

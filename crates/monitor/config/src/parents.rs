@@ -6,6 +6,7 @@ use std::{
 };
 
 use heartprobe_fleet::{Class, Group, TargetId, is_own_parent, relabel::is_label_name};
+use heartprobe_values::host_name;
 use heartprobe_yaml::{Field, problem::Problems};
 
 use super::ConfiguredTarget;
@@ -102,6 +103,12 @@ pub(super) fn check(
     }
     // A target with invalid settings may have no class.
     let class_of = |target: &ConfiguredTarget| classes.get(target.class.get());
+    let normalize =
+        |id: &TargetId| (id.group.clone(), host_name::normalize(&id.target).into_owned());
+    let mut spellings: HashMap<_, Vec<_>> = HashMap::new();
+    for id in wanted {
+        spellings.entry(normalize(id)).or_default().push(id);
+    }
     let mut found = HashMap::new();
     for target in targets {
         let Some(group) = class_of(target).and_then(|class| groups.get(class.group as usize))
@@ -109,8 +116,10 @@ pub(super) fn check(
             continue;
         };
         let id = TargetId { group: group.name.clone(), target: target.show().to_string().into() };
-        if wanted.contains(&id) {
-            found.insert(id, target);
+        for &parent in spellings.get(&normalize(&id)).into_iter().flatten() {
+            if *parent == id || !found.contains_key(parent) {
+                found.insert(parent.clone(), target);
+            }
         }
     }
     let mut checked = HashSet::new();

@@ -9,7 +9,8 @@ use heartprobe_fleet::{
 use heartprobe_http::redact;
 use heartprobe_probes::settings::HttpSettings;
 use heartprobe_values::{
-    address, address::AddressKind, egress::AddressFamily, is_invisible, url, url::ProbeUrl,
+    address, address::AddressKind, egress::AddressFamily, host_name, is_invisible, url,
+    url::ProbeUrl,
 };
 use heartprobe_yaml::{
     Field, keys,
@@ -370,7 +371,7 @@ impl Targets<'_> {
         };
         // A switch carries the label of its own rack, and must not become its own parent.
         let is_itself = |id: &TargetId| {
-            *id.target == *item.name.unwrap_or(item.text)
+            host_name::is_same(&id.target, item.name.unwrap_or(item.text))
                 && (id.group.is_empty() || id.group == rules.name)
         };
         let parents = effective.parents.iter().filter_map(|parent| {

@@ -59,7 +59,7 @@ fn drop_ambiguous_names(arguments: &[String], listed: &mut [ListedHost]) {
     if listed.iter().all(|host| host.name.is_none()) {
         return;
     }
-    let key = |name: &String| name.trim_end_matches('.').to_lowercase();
+    let key = |name: &String| heartprobe_values::host_name::normalize(name).into_owned();
     let addresses = listed.iter().map(|host| &host.address);
     let mut taken: HashSet<_> = addresses.chain(arguments).map(key).collect();
     for ListedHost { address, name } in listed {

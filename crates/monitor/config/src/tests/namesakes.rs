@@ -137,3 +137,27 @@ fn unread_list_keeps_earlier_holders_and_gives_them_no_rival() {
     assert_eq!(fleet.name_holders_with(&[]), holders);
     assert_eq!(fleet.name_holders_with(&[missing]), [missing]);
 }
+
+#[test]
+fn any_spelling_finds_a_host_but_the_exact_one_wins() {
+    let (_folder, config) = folder(
+        "targets: [DB-1.example.org., '2001:db8::1', {name: web, address: 192.0.2.1},
+                   {name: Web, address: 192.0.2.2}, {name: pc, address: 192.0.2.7}],
+         overrides: [{match: pc, parents: [a/db-1.example.org, a/WEB, 'a/2001:DB8:0::1']}]",
+        &[],
+    );
+    let fleet = fleet_after(config, NameHolders::default()).unwrap();
+    assert_eq!(parents(&fleet), ["DB-1.example.org.", "web", "2001:db8::1"]);
+    for (selector, expected) in [
+        ("target=db-1.EXAMPLE.org", &["DB-1.example.org."][..]),
+        ("target=PC.", &["pc"]),
+        ("target=web", &["web"]),
+        ("target=Web", &["Web"]),
+        ("target=db-1", &[]),
+    ] {
+        assert_eq!(selected(&fleet, selector), expected, "{selector}");
+    }
+    let fleet = gateways("192.0.2.9, 192.0.2.1", &Fleet::default());
+    assert_eq!(selected(&fleet, "target=GW"), [FIRST]);
+    assert_eq!(selected(&fleet, "target=GW@192.0.2.1"), [SECOND]);
+}

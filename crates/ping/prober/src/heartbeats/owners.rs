@@ -1,10 +1,11 @@
 //! Decides whose heartbeat this is, and keeps the kernel's directory of services in step.
 //!
 //! If no target has the heartbeat's host name, the monitor looks for a target that has this service
-//! and the heartbeat's source address. Configured names take precedence, and a service accepts only
-//! one unknown name at a time. A sender that was matched at one address is accepted at another only
-//! after it has stopped sending from the first. A renamed host takes over its service as soon as
-//! the heartbeats of its old name are overdue, unless its new name is another target's.
+//! and the heartbeat's source address, and then for another spelling of the name. Configured names
+//! take precedence, and a service accepts only one unknown name at a time. A sender that was
+//! matched at one address is accepted at another only after it has stopped sending from the first.
+//! A renamed host takes over its service as soon as the heartbeats of its old name are overdue,
+//! unless its new name is another target's.
 
 mod chains;
 mod identities;
@@ -12,7 +13,7 @@ mod sources;
 
 use std::{cell::LazyCell, net::IpAddr, sync::Arc};
 
-use heartprobe_fleet::{Fleet, Part, SharedAddresses, SharedNames, mix};
+use heartprobe_fleet::{Fleet, HostSpellings, Part, SharedAddresses, SharedNames, mix};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::{
@@ -51,6 +52,7 @@ pub(super) struct BeatOwners {
     pub(super) shared_names: Arc<SharedNames>,
     /// The addresses at which the fleet lists several hosts.
     pub(super) shared_addresses: Arc<SharedAddresses>,
+    spellings: Arc<HostSpellings>,
 }
 
 impl BeatOwners {
@@ -58,10 +60,12 @@ impl BeatOwners {
         self.part.clone_from(&fleet.part);
         self.shared_names = fleet.shared_names().clone();
         self.shared_addresses = fleet.shared_addresses().clone();
+        self.spellings = fleet.host_spellings().clone();
     }
 
     /// Returns whether a host with this identity and address belongs to another monitor's shard.
     pub(super) fn is_elsewhere(&self, host: u64, source: IpAddr) -> bool {
+        let host = self.spellings.get(host).unwrap_or(host);
         self.part.as_ref().is_some_and(|part| part.is_elsewhere(host, source))
     }
 
@@ -165,7 +169,12 @@ impl BeatOwners {
         let mut listed = self.at(source, service, services).peekable();
         let is_listed = listed.peek().is_some();
         let by_dns = self.sources.at(source, service).filter(|_| !is_listed);
-        let (.., number) = listed.chain(by_dns).filter_map(rank).min()?;
+        let respelled = || {
+            let number = self.by_name([self.spellings.get(host)?, service], services)?;
+            // In another shard, the address would have come first.
+            if self.is_elsewhere(host, source) { None } else { rank(number) }
+        };
+        let (.., number) = listed.chain(by_dns).filter_map(&rank).min().or_else(respelled)?;
         Some(number)
     }
 

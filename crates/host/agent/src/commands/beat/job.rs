@@ -4,6 +4,7 @@ use std::{iter::repeat_n, net::SocketAddr, process::ExitCode, time::Duration};
 
 use futures_util::future::join_all;
 use heartprobe_os::{clock, processes, program::stop_signal, random};
+use heartprobe_values::host_name;
 use heartprobe_verdicts::beat_sequence::BeatAnswer;
 use probe_common::{
     beat::BeatFate,
@@ -44,6 +45,7 @@ pub(super) async fn report(
     key: Key,
 ) -> anyhow::Result<ExitCode> {
     let names = [identity(host), job_identity(job)];
+    let normal_host = identity(&host_name::normalize(host));
     let start = RunReport {
         run: random::epoch()?,
         sent: clock::unix_millis(),
@@ -51,15 +53,14 @@ pub(super) async fn report(
         ..RunReport::default()
     };
     let mut monitors: Vec<_> = args.to.iter().cloned().map(MonitorEndpoint::follow).collect();
-    let mut send = async |report: RunReport, output: &[u8]| {
-        let message = report.encode(names);
-        join_all(
-            monitors
-                .iter_mut()
-                .map(|monitor| deliver(monitor, message, output, key, args.ack_timeout)),
-        )
-        .await
-    };
+    let mut send =
+        async |report: RunReport, output: &[u8]| {
+            let message = report.encode(names);
+            join_all(monitors.iter_mut().map(|monitor| {
+                deliver(monitor, message, normal_host, output, key, args.ack_timeout)
+            }))
+            .await
+        };
     let mut code = None;
     let mut end = RunReport {
         outcome: Some(if args.failed { Outcome::Failed } else { Outcome::SUCCESS }),
@@ -117,10 +118,12 @@ pub(super) async fn report(
     Ok(code.unwrap_or(u8::from(results.iter().any(Result::is_err))).into())
 }
 
-/// Sends a report until a monitor answers, and then the run's output.
+/// Sends a report until a monitor answers, and then the run's output. A monitor that does not know
+/// the host's name gets its normalized spelling, because it cannot derive that from a hash.
 async fn deliver(
     monitor: &mut MonitorEndpoint,
     mut message: Message,
+    normal_host: u64,
     output: &[u8],
     key: Key,
     patience: Duration,
@@ -158,6 +161,9 @@ async fn deliver(
                 }
                 return Ok(());
             }
+            Ok((BeatAnswer::Refused(BeatFate::Stranger), _)) if message.received != normal_host => {
+                message.received = normal_host;
+            }
             Ok((BeatAnswer::Refused(BeatFate::Stranger), _)) => {
                 return Err(format!(
                     "{name} does not know it; check jobs in its configuration, and if the host has another name there, use --host"
@@ -193,6 +199,7 @@ impl Link<'_> {
             let (answer, from) = self.socket.receive().await;
             if self.monitor.is_at(from)
                 && (answer.epoch, answer.seq) == (message.epoch, message.seq)
+                && answer.received == message.received
                 && let Some(meaning) = BeatAnswer::of(&answer)
             {
                 return (meaning, answer);
