@@ -10,7 +10,7 @@ use ipnet::IpNet;
 use self::layout::{Layout, tables};
 use crate::{
     output::ImportedGroup,
-    secrets::is_secret_heading,
+    secrets::{is_secret_heading, is_unreadable_heading},
     table::{DELIMITERS, Row, split},
 };
 
@@ -33,10 +33,11 @@ impl<'a> Expected<'a> {
     }
 }
 
-/// Returns the columns with passwords and the like.
+/// Returns the columns that may have passwords and the like.
 fn secret_columns(header: Option<&Row>) -> Vec<usize> {
     let headings = header.into_iter().flat_map(|row| &row.cells).enumerate();
-    let secrets = headings.filter(|(_, heading)| is_secret_heading(heading));
+    let secrets = headings
+        .filter(|(_, heading)| is_secret_heading(heading) || is_unreadable_heading(heading));
     secrets.map(|(column, _)| column).collect()
 }
 
@@ -46,7 +47,8 @@ fn skip(row: &Row, why: &str, secrets: &[usize], group: &mut ImportedGroup) {
     let shown = 0..secrets.first().copied().unwrap_or(row.cells.len());
     let cells = shown.map(|column| row.cell(column));
     let cells: Vec<_> = cells.filter(|cell| !cell.is_empty()).collect();
-    group.note(format!("not imported: line {}: {}: {why}", row.line, cells.join(", ")));
+    let colon = if cells.is_empty() { "" } else { ": " };
+    group.note(format!("not imported: line {}: {}{colon}{why}", row.line, cells.join(", ")));
 }
 
 /// Adds the hosts of a table to the group. Returns `false`, and adds nothing, if the text has only one column.
@@ -129,15 +131,12 @@ fn is_formula_error(cell: &str) -> bool {
 fn add_rows(rows: &[Row], layout: &Layout, group: &mut ImportedGroup) {
     let header = layout.header.map(|header| &rows[header]);
     let width = rows.iter().map(|row| row.cells.len()).max().unwrap_or(0);
-    let names = label_names(header, width);
-    let secrets = secret_columns(header);
+    let mut secrets = secret_columns(header);
+    secrets.retain(|&column| column != layout.address);
     if let Some(header) = header {
         group.note(format!("addresses are from the column {:?}", header.cell(layout.address)));
-        for &column in &secrets {
-            let heading = header.cell(column);
-            group.note(format!("not imported: the column {heading:?}, because labels are public"));
-        }
     }
+    let names = label_names(rows, layout, header.map_or(width, |row| row.cells.len()), group);
     for (index, row) in rows.iter().enumerate() {
         if Some(index) == layout.header || row.is_comment() && !layout.has_host(row) {
             continue;
@@ -149,7 +148,7 @@ fn add_rows(rows: &[Row], layout: &Layout, group: &mut ImportedGroup) {
             () if row.is_comment() => Err("it begins with #".to_owned()),
             () if is_title => Err("it is above the headings".to_owned()),
             () if is_too_wide => Err("it has more cells than there are headings".to_owned()),
-            () => add_row(row, layout, &names, &secrets, group),
+            () => add_row(row, layout, &names, group),
         };
         if let Err(what) = added {
             let address = row.cell(layout.address);
@@ -172,8 +171,7 @@ fn add_rows(rows: &[Row], layout: &Layout, group: &mut ImportedGroup) {
 fn add_row(
     row: &Row,
     layout: &Layout,
-    names: &[String],
-    secrets: &[usize],
+    names: &[Option<String>],
     group: &mut ImportedGroup,
 ) -> Result<(), String> {
     let address = row.cell(layout.address);
@@ -188,33 +186,51 @@ fn add_row(
         }
         _ => address.to_owned(),
     };
-    let is_label = |column| {
-        column != layout.address && Some(column) != layout.name && !secrets.contains(&column)
-    };
-    let cells = row.cells.iter().enumerate();
-    let labels: Labels = cells
-        .filter(|(column, cell)| is_label(*column) && !cell.is_empty())
-        .map(|(column, cell)| (names[column].clone(), cell.clone()))
-        .collect();
+    let cells = names.iter().zip(&row.cells).filter(|(_, cell)| !cell.is_empty());
+    let labels: Labels =
+        cells.filter_map(|(name, cell)| Some((name.clone()?, cell.clone()))).collect();
     group.try_add(&address, layout.name.map(|column| row.cell(column)), &labels)
 }
 
-/// Returns a different label name for each column: `rack_unit` for `Rack unit`, and `column_3` if the heading gives none.
-fn label_names(header: Option<&Row>, width: usize) -> Vec<String> {
+/// Returns a different label name for each column that becomes a label: `rack_unit` for
+/// `Rack unit`. Labels are public, so it leaves out and notes the columns of unknown content.
+fn label_names(
+    rows: &[Row],
+    layout: &Layout,
+    width: usize,
+    group: &mut ImportedGroup,
+) -> Vec<Option<String>> {
     let mut taken = HashSet::new();
     let name = |column: usize| {
-        let heading = header.map_or("", |header| header.cell(column)).to_ascii_lowercase();
-        let words = heading.split(|c: char| !c.is_ascii_alphanumeric());
+        let heading = layout.header.map_or("", |header| rows[header].cell(column));
+        let lower = heading.to_ascii_lowercase();
+        let words = lower.split(|c: char| !c.is_ascii_alphanumeric());
         let mut name = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join("_");
-        if name.is_empty() {
-            name = format!("column_{}", column + 1);
-        } else if name.starts_with(|c: char| c.is_ascii_digit()) {
+        let is_unknown = name.is_empty() || is_unreadable_heading(heading);
+        if name.starts_with(|c: char| c.is_ascii_digit()) {
             name.insert(0, '_');
         }
-        while !taken.insert(name.clone()) {
+        while !is_unknown && !taken.insert(name.clone()) {
             name = format!("{name}_{}", column + 1);
         }
-        name
+        if column == layout.address || Some(column) == layout.name {
+            return None;
+        }
+        if is_secret_heading(heading) {
+            group.note(format!("not imported: the column {heading:?}, because labels are public"));
+            return None;
+        }
+        // `heartprobe run --file` shows no labels, so it misses nothing.
+        if is_unknown && !group.is_verbatim && rows.iter().any(|row| !row.cell(column).is_empty()) {
+            let column = match heading {
+                "" => format!("column {}", column + 1),
+                heading => format!("the column {heading:?}"),
+            };
+            group.note(format!(
+                "not imported: {column}, because it may have secrets; give it a heading in Latin letters"
+            ));
+        }
+        (!is_unknown).then_some(name)
     };
     (0..width).map(name).collect()
 }

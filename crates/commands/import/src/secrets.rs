@@ -25,15 +25,26 @@ static SECRETS: LazyLock<[(Regex, &str); 5]> = LazyLock::new(|| {
 
 /// Headings such as `Root password`, `iLO PW` or `SNMP community`.
 static SECRET_HEADING: LazyLock<Regex> = LazyLock::new(|| {
-    let parts = "passw|passphrase|passcode|pwd|kennwort|mot.de.passe|contrase|secret|token|credential|community\
-        |(api|access|private|priv|ssh|auth|licen[cs]e|product|recovery|shared).?key|(root|admin)(pass|pw)";
-    let pattern = format!("(?i){parts}|(^|[^a-z])(pass|pw|psk|pin)($|[^a-z])");
+    let parts = "passw|passphrase|passcode|pwd|secret|token|credential|community\
+        |(api|access|private|priv|ssh|auth|licen[cs]e|product|recovery|shared).?key|(root|admin)(pass|pw)\
+        |kennwort|mot.de.passe|contrase|palavra.passe|wachtwoord|lösenord|passord|adgangskode|salasana\
+        |has[łl]o|jelsz|lozinka|[şs]ifre|kata.sandi|mật.khẩu";
+    let words = "pass|pw|psk|pin|mdp|senhas?|clave|parol[aă]?|heslo|geslo";
+    let snmp = r"^snmp\W*(v?[123]c?|r[ow]|string|key|auth|priv)?$";
+    let pattern = format!("(?i){parts}|(^|[^a-z])({words})($|[^a-z])|{snmp}");
     Regex::new(&pattern).expect("a valid pattern")
 });
 
 /// Returns whether a column with this heading probably has secrets.
 pub fn is_secret_heading(heading: &str) -> bool {
     SECRET_HEADING.is_match(heading)
+}
+
+/// Returns whether a heading has letters of a script that [`is_secret_heading`] cannot read.
+pub fn is_unreadable_heading(heading: &str) -> bool {
+    static OTHER_SCRIPT: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"[\p{L}--\p{Latin}]").expect("a valid pattern"));
+    OTHER_SCRIPT.is_match(heading)
 }
 
 /// Returns a line without passwords, tokens and the queries of URLs.

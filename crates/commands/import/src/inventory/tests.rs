@@ -13,7 +13,7 @@ fn import(text: &str, expected: Expected<'_>) -> Result<Option<Vec<String>>, Str
 
 fn targets(text: &str, expected: Expected<'_>) -> Vec<String> {
     let mut lines = import(text, expected).unwrap().expect(text);
-    lines.retain(|line| !line.starts_with("# addresses"));
+    lines.retain(|line| !line.starts_with("# addresses") && !line.contains("may have secrets"));
     lines
 }
 
@@ -51,7 +51,16 @@ fn rows_without_a_host_get_a_comment_with_their_line() {
 
 #[test]
 fn secrets_become_neither_labels_nor_comments() {
-    for heading in ["Password", "iLO PW", "ansible_ssh_pass", "SNMP community", "ApiKey"] {
+    for heading in [
+        "Password",
+        "iLO PW",
+        "ansible_ssh_pass",
+        "SNMP community",
+        "ApiKey",
+        "Senha",
+        "SNMP",
+        "Hasło",
+    ] {
         let table = format!(
             "IP,{heading},Bypass\n192.0.2.1,sesame,on\nDHCP,sesame,\n192.0.2.3,se,same,on\n"
         );
@@ -68,6 +77,31 @@ fn secrets_become_neither_labels_nor_comments() {
 }
 
 #[test]
+fn column_of_unknown_content_is_named_and_left_out() {
+    let left_out = |column: &str| {
+        format!(
+            "# not imported: {column}, because it may have secrets; give it a heading in Latin letters"
+        )
+    };
+    let table =
+        "Name;IP;SNMP version;密码;Пароль root;;Größe;\nweb;192.0.2.1;2c;a;b;c;2U;\ndb;;;d;e;f;;";
+    assert_eq!(
+        import(table, Expected::Table(None)).unwrap().unwrap()[1..],
+        [
+            &left_out("the column \"密码\""),
+            &left_out("the column \"Пароль root\""),
+            &left_out("column 6"),
+            "# not imported: line 3: db: it has no address",
+            "- {name: web, address: 192.0.2.1, labels: {gr_e: 2U, snmp_version: 2c}}",
+        ]
+    );
+    assert_eq!(
+        import("192.0.2.1,sesame\n192.0.2.2,sesame", Expected::Table(None)).unwrap().unwrap(),
+        [&left_out("column 2"), "- 192.0.2.1", "- 192.0.2.2"]
+    );
+}
+
+#[test]
 fn address_column_is_found_by_heading_or_content() {
     for (table, target) in [
         (
@@ -78,10 +112,10 @@ fn address_column_is_found_by_heading_or_content() {
         ("Hostname,Address\nweb,Main St. 1", "- {address: web, labels: {address: 'Main St. 1'}}"),
         ("Hostname,Netmask\nweb,255.0.0.0", "- {address: web, labels: {netmask: 255.0.0.0}}"),
         ("Name,FQDN\nweb,w.example.org", "- {name: web, address: w.example.org}"),
-        ("web 1\t192.0.2.1", "- {address: 192.0.2.1, labels: {column_1: 'web 1'}}"),
+        ("web 1\t192.0.2.1", "- 192.0.2.1"),
         (
             "#,IP,Group,2nd OS,a,A\n1,192.0.2.1,x,y,b,c",
-            "- {address: 192.0.2.1, labels: {_2nd_os: y, a: b, a_6: c, column_1: 1, exported_group: x}}",
+            "- {address: 192.0.2.1, labels: {_2nd_os: y, a: b, a_6: c, exported_group: x}}",
         ),
     ] {
         assert_eq!(targets(table, Expected::ListOrTable), [target], "{table}");
@@ -101,10 +135,7 @@ fn untidy_tables_lose_no_host_and_invent_none() {
         ),
         (
             "#old,server,192.0.2.9\nweb,server,192.0.2.1",
-            &[
-                "# not imported: line 1: #old, server, 192.0.2.9: it begins with #",
-                "- {address: 192.0.2.1, labels: {column_1: web, column_2: server}}",
-            ],
+            &["# not imported: line 1: #old, server, 192.0.2.9: it begins with #", "- 192.0.2.1"],
         ),
         (
             "Asset,Hostname,IP,Rack\n#N/A,web-1,192.0.2.1,#REF!",
@@ -112,17 +143,11 @@ fn untidy_tables_lose_no_host_and_invent_none() {
         ),
         (
             "web-0,,r7\nweb-1,192.0.2.1,r7",
-            &[
-                "# not imported: line 1: web-0, r7: it has no address",
-                "- {address: 192.0.2.1, labels: {column_1: web-1, column_3: r7}}",
-            ],
+            &["# not imported: line 1: web-0, r7: it has no address", "- 192.0.2.1"],
         ),
         (
             "mail,DHCP,server\nweb,192.0.2.1,server",
-            &[
-                "# not imported: line 1: mail, DHCP, server: it has no address",
-                "- {address: 192.0.2.1, labels: {column_1: web, column_3: server}}",
-            ],
+            &["# not imported: line 1: mail, DHCP, server: it has no address", "- 192.0.2.1"],
         ),
         (
             "Hostname,IP,Rack\nweb-1,192.0.2.1,r7\n\nIP,Hostname,Site\n192.0.2.2,web-2,fra",
