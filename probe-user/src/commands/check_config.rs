@@ -83,6 +83,13 @@ impl CheckConfigArgs {
         if let Some(file) = self.web_config.clone() {
             heartprobe_http::server_config::check(file)?;
         }
+        for source in &config.sources {
+            // Before the lists are read, because their errors have only the public name.
+            let name = source.lists.to_string();
+            if let Some(url) = source.private_url().filter(|url| *url != name) {
+                tracing::info!("group {}: {name} stands for {url}", source.group());
+            }
+        }
         let lists = config.read_lists(!self.no_dns)?;
         if !self.no_dns {
             names::check(&config, &self.config_file, &lists)?;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use heartprobe_tests::{
-    daemon::{Daemon, State},
+    daemon::{Daemon, State, folder, heartprobe},
     dns::{Dns, dnsmasq},
     lists::ListServer,
     net::{Namespace, Net},
@@ -20,6 +20,9 @@ const HOSTS: [&str; 3] = ["198.19.0.1", "198.19.0.2", "198.19.0.3"];
 const NOTICED: Duration = Duration::from_secs(20);
 
 const DEFAULTS: &str = "defaults: {interval: 250ms, timeout: 200ms, late_after: 80ms}\n";
+
+/// The public name of the list at `/hosts`.
+const HOSTS_NAME: &str = "http://127.0.0.1:9080/redacted-097b87b1";
 
 /// Returns what the API reports of a list.
 fn report(daemon: &Daemon<'_>, source: &str) -> Value {
@@ -48,7 +51,7 @@ fn invalid_entry_is_reported_and_the_others_are_probed() {
     set(&[HOSTS[0], "patch panel", HOSTS[1]]);
     daemon.until_state(HOSTS[1], State::Up);
     daemon.logged_once("patch panel");
-    let listed = report(&daemon, url);
+    let listed = report(&daemon, HOSTS_NAME);
     assert_eq!(listed["skipped_entries"], 1);
     let reason = listed["skipped_reasons"][0].as_str().unwrap();
     assert!(reason.contains("[0].targets[1]: invalid host name"), "{reason}");
@@ -61,6 +64,27 @@ fn invalid_entry_is_reported_and_the_others_are_probed() {
     until_metrics([1, 0]);
     set(&HOSTS);
     until_metrics([0, 1]);
+}
+
+#[test]
+fn path_of_a_list_is_shown_only_by_check_config() {
+    require_root!();
+    let net = Net::new();
+    let url = "http://127.0.0.1:9080/sesame";
+    let config = format!("groups: [{{name: test, http_sd_configs: [{{url: '{url}'}}]}}]");
+    let files = folder();
+    let file = files.path().join("heartprobe.yml");
+    let daemon = Daemon::run_in(files, &net.monitor, &config);
+    let name = "http://127.0.0.1:9080/redacted-ff1e356c";
+    poll(NOTICED, || error(&daemon, name)).expect("an error");
+    let answers = ["monitor", "summary", "incidents"].map(|path| daemon.json(path).to_string());
+    for text in answers.into_iter().chain([daemon.metrics(), daemon.log()]) {
+        assert!(!text.contains("sesame"), "{text}");
+    }
+    let mut check = heartprobe();
+    check.args(["check-config", "--config.file"]).arg(file);
+    let said = String::from_utf8(net.monitor.enter(|| check.output()).unwrap().stderr).unwrap();
+    assert!(said.contains(&format!("{name} stands for {url}")), "{said}");
 }
 
 #[test]
@@ -83,16 +107,16 @@ fn unusable_list_of_a_web_server_stops_no_reload() {
     server.set(Some(HOSTS[0]));
     let daemon = Daemon::run(&net.monitor, &config("198.19.0.9"));
     daemon.until_state(HOSTS[0], State::Up);
-    assert_eq!(error(&daemon, url), None);
+    assert_eq!(error(&daemon, HOSTS_NAME), None);
 
     // Together with the configured target it exceeds the limit.
     server.set(Some(r#"10.0.0.0/22", "10.0.4.0/30"#));
-    let said = poll(NOTICED, || error(&daemon, url)).expect("an error");
+    let said = poll(NOTICED, || error(&daemon, HOSTS_NAME)).expect("an error");
     assert!(said.contains("exceeds the limit"), "{said}");
     daemon.reload(&config(HOSTS[1]));
     daemon.until_state(HOSTS[1], State::Up);
     daemon.holds(HOSTS[0], State::Up, 4);
-    assert!(error(&daemon, url).is_some());
+    assert!(error(&daemon, HOSTS_NAME).is_some());
 
     server.set(None);
     daemon.reload(&config(HOSTS[2]));
@@ -103,7 +127,7 @@ fn unusable_list_of_a_web_server_stops_no_reload() {
     daemon.until("the next good list", NOTICED, |scrape| {
         scrape.state(HOSTS[1]) == Some(State::Up) && scrape.state(HOSTS[0]).is_none()
     });
-    assert_eq!(error(&daemon, url), None);
+    assert_eq!(error(&daemon, HOSTS_NAME), None);
     assert_eq!(daemon.lines_with("reload failed").len(), 0);
 }
 

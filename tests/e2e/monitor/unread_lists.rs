@@ -65,7 +65,7 @@ fn slow_list_is_awaited_while_other_targets_are_probed() {
     assert_eq!(scrape.count("heartprobe_file_sd_unread_sources", &[]), Some(1));
     let ready = daemon.get("/-/ready").unwrap();
     assert_eq!(ready.status, 503);
-    assert!(ready.body.contains(URL), "{}", ready.body);
+    assert!(ready.body.contains("http://127.0.0.1:9080/redacted-"), "{}", ready.body);
     assert_eq!(status(&daemon, "/v1/health/service/web"), 503);
     assert_eq!(status(&daemon, "/v1/health/service/other"), 200);
     let summary = daemon.get("/api/v1/summary").unwrap().body;

@@ -50,7 +50,7 @@ pub fn is_json(headers: &HeaderMap) -> bool {
     media_type.is_some_and(|kind| kind.trim().eq_ignore_ascii_case("application/json"))
 }
 
-/// Returns a URL without secrets. The query can contain a token, so it is replaced by four digits of its hash, which tell two URLs
+/// Returns a URL whose path is public. The query can contain a token, so it is replaced by four digits of its hash, which tell two URLs
 /// apart without revealing the token. There is never a password: [`parse_url`] refuses user names.
 pub fn redacted(url: &Uri) -> String {
     redact(&url.to_string())
@@ -65,6 +65,20 @@ pub fn redact(url: &str) -> String {
     let digest = digest(&SHA256, query.as_bytes());
     let digits = u16::from_be_bytes([digest.as_ref()[0], digest.as_ref()[1]]);
     format!("{before}?redacted-{digits:04x}")
+}
+
+/// Names a server whose URL may be a secret as a whole. Eight digits of a hash replace the path and
+/// the query, and tell two URLs apart.
+pub fn without_path(url: &Uri) -> String {
+    let rest = url.path_and_query().map_or("/", |rest| rest.as_str());
+    let server = url.authority().map_or("", |authority| authority.as_str());
+    let server = format!("{}://{server}/", url.scheme_str().unwrap_or_default());
+    if rest == "/" {
+        return server;
+    }
+    let digest = digest(&SHA256, rest.as_bytes());
+    let digits = u32::from_be_bytes(std::array::from_fn(|at| digest.as_ref()[at]));
+    format!("{server}redacted-{digits:08x}")
 }
 
 /// Why [`parse_url`] refuses a URL. The messages do not repeat the URL, which can contain a token or a password.

@@ -5,7 +5,7 @@ use std::{fmt, time::Duration};
 
 use anyhow::{Context as _, ensure};
 use heartprobe_http::{
-    ClientOptions, HttpClient, client_config as http_client, is_json, parse_url, redacted,
+    ClientOptions, HttpClient, client_config as http_client, is_json, parse_url, without_path,
 };
 use heartprobe_yaml::{Field, keys};
 use hyper::{
@@ -42,7 +42,7 @@ pub struct WebList {
 impl fmt::Debug for WebList {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // The client knows a password.
-        redacted(&self.url).fmt(f)
+        without_path(&self.url).fmt(f)
     }
 }
 

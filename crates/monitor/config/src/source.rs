@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_http::redacted;
+use heartprobe_http::{redacted, without_path};
 use heartprobe_os::files;
 use heartprobe_yaml::{
     self as yaml, Format,
@@ -53,7 +53,7 @@ impl fmt::Display for TargetLists {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Files(pattern) => pattern.display().fmt(f),
-            Self::Web(list) => redacted(&list.url).fmt(f),
+            Self::Web(list) => without_path(&list.url).fmt(f),
             Self::Dns(list) => list.fmt(f),
         }
     }
@@ -76,6 +76,15 @@ impl TargetSource {
         match &self.lists {
             TargetLists::Web(list) => format!("{group} {}", list.url),
             lists => format!("{group} {lists}"),
+        }
+    }
+
+    /// Returns the URL of a web server's list with its path, which only the owner of the
+    /// configuration may see.
+    pub fn private_url(&self) -> Option<String> {
+        match &self.lists {
+            TargetLists::Web(list) => Some(redacted(&list.url)),
+            TargetLists::Files(_) | TargetLists::Dns(_) => None,
         }
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
-use heartprobe_http::{HttpClient, redacted};
+use heartprobe_http::{HttpClient, without_path};
 use hyper::{
     Request, StatusCode, Uri,
     body::Bytes,
@@ -83,7 +83,7 @@ impl Gateway {
         for _ in 0..self.servers.len() {
             let asked = timeout(ANSWER_TIMEOUT, self.ask_server(question)).await;
             outcome = asked.unwrap_or_else(|_| {
-                let server = redacted(&self.servers[self.at]);
+                let server = without_path(&self.servers[self.at]);
                 Err(anyhow::anyhow!("no answer from {server}"))
             });
             if outcome.is_ok() {
@@ -161,8 +161,8 @@ impl Gateway {
     }
 
     async fn call(&self, method: &str, question: &Value) -> anyhow::Result<Value> {
-        let server = &self.servers[self.at];
-        let base = server.to_string();
+        let server = without_path(&self.servers[self.at]);
+        let base = self.servers[self.at].to_string();
         let url = format!("{}/v3/{method}", base.trim_end_matches('/'));
         let mut request = Request::post(url).body(Bytes::from(question.to_string()))?;
         if let Some(token) = &self.token {
@@ -175,11 +175,12 @@ impl Gateway {
             status != StatusCode::NOT_FOUND || body.starts_with(b"{"),
             "{server} has no JSON gateway: use etcd 3.4 or later, with enable-grpc-gateway: true"
         );
-        anyhow::ensure!(
-            status.is_success(),
-            "{server} answered {status}: {}",
-            String::from_utf8_lossy(&body).trim_end()
-        );
+        if !status.is_success() {
+            // A proxy often repeats the path.
+            let prefix = self.servers[self.at].path().trim_end_matches('/');
+            let said = String::from_utf8_lossy(&body).replace(&format!("{prefix}/v3/"), "/v3/");
+            anyhow::bail!("{server} answered {status}: {}", said.trim_end());
+        }
         serde_json::from_slice(&body).with_context(|| format!("{server} is not etcd 3.4 or later"))
     }
 }

@@ -30,7 +30,7 @@ fn mistakes_in_yaml_do_not_show_secrets() {
 
 #[test]
 fn lists_are_shown_without_their_token() {
-    let list = |token| format!("{{url: 'http://a.example/x?token={SECRET}{token}'}}");
+    let list = |token| format!("{{url: 'http://a.example/{SECRET}?token={SECRET}{token}'}}");
     let lists = [list(1), list(2)].join(", ");
     let config = read(&format!("groups: [{{name: a, http_sd_configs: [{lists}]}}]")).unwrap();
     let [one, other] = &config.sources[..] else {

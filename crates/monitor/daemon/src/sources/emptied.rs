@@ -34,6 +34,13 @@ impl EmptiedLists {
         std::mem::replace(self, next) != *self
     }
 
+    /// Gives a list another name.
+    pub fn rename(&mut self, old: &str, new: String) {
+        if let Some(since) = self.0.remove(old) {
+            self.0.insert(new, since);
+        }
+    }
+
     /// Returns when each list lost its targets.
     pub fn times(&self) -> Vec<(SystemTime, String)> {
         let lists = self.0.iter();

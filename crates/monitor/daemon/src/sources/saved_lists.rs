@@ -108,7 +108,10 @@ impl SavedLists {
         empty: impl Iterator<Item = &'a PathBuf>,
     ) -> EmptiedLists {
         let json = fs::read(self.folder.join(emptied_name(source))).unwrap_or_default();
-        serde_json::from_slice(&json).unwrap_or_else(|_| self.infer_emptied(source, empty))
+        let lists = serde_json::from_slice(&json);
+        let mut lists = lists.unwrap_or_else(|_| self.infer_emptied(source, empty));
+        compat::rename_web_list(&mut lists, source);
+        lists
     }
 
     /// Saves what [`Self::read_emptied`] returns.
@@ -163,7 +166,7 @@ fn emptied_name(source: &TargetSource) -> String {
 }
 
 fn list_name(source: &TargetSource, list: &Path) -> String {
-    let list = hash(&list.to_string_lossy());
+    let list = hash(&source.private_url().unwrap_or_else(|| list.to_string_lossy().into()));
     format!("{}-{list}.json", source_name(source))
 }
 

@@ -19,3 +19,10 @@ impl SavedLists {
         EmptiedLists::with_targets(emptied.map(|list| list.display().to_string()))
     }
 }
+
+/// Release 0.10.0 has named the list of a web server by its URL, with the path.
+pub(super) fn rename_web_list(lists: &mut EmptiedLists, source: &TargetSource) {
+    if let Some(url) = source.private_url() {
+        lists.rename(&url, source.lists.to_string());
+    }
+}
