@@ -94,7 +94,13 @@ const MAX_LIST_VALUES: usize = 64 << 20;
 
 /// Reads a YAML document. A syntax error is the one problem then, since what follows it means nothing.
 pub fn parse(text: &[u8], problems: &Problems) -> Option<Node> {
-    parse_tree(&decode(text, problems)?, problems)
+    let text = decode(text, problems)?;
+    if let Some(place) = syntax::find_no_break_space(&text) {
+        let what = "a no-break space, as copied from a web page; replace each with a plain space";
+        problems.add(place, Path::Top, what);
+        return None;
+    }
+    parse_tree(&text, problems)
 }
 
 /// Reads a document that is a list, and passes on one item after the other: a tree of a million items would take gigabytes. If

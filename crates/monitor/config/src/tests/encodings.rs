@@ -40,6 +40,20 @@ fn configuration_lists_and_keys_are_read_in_every_form() {
 }
 
 #[test]
+fn no_break_space_is_refused_where_it_stands_for_a_space() {
+    let config = |line: &str| {
+        format!("groups:\n- name: a\n  targets: []\n  labels:\n{line}").replace('~', "\u{a0}")
+    };
+    for (line, column) in [("    rack: r7~# top", 13), ("    rack:~r7", 10), ("~~~~rack: r7", 1)] {
+        let said = says(&config(line));
+        assert!(said.starts_with(&format!("hp.yml:5:{column}: a no-break space")), "{said}");
+    }
+    for line in ["    rack: Rack~7 # the~~top", "    rack: '~7'"] {
+        assert!(read(&config(line)).is_ok(), "{line}");
+    }
+}
+
+#[test]
 fn password_loses_only_its_byte_order_mark_and_line_end() {
     let folder = tempfile::tempdir().unwrap();
     let problems = Problems::new(path::Path::new("hp.yml"));
