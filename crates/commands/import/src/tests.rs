@@ -274,6 +274,9 @@ proptest! {
         for (number, row) in rows.iter().enumerate() {
             if row.contains("HOST") {
                 imported.assert_accounts_for(&address(number));
+            } else if header.is_empty() && row.ends_with("198.51.100.1") {
+                // Without a heading, the column of names is left out.
+                imported.assert_accounts_for("198.51.100.1");
             } else {
                 prop_assert!(imported.text.contains(&format!("web-{number}")), "{}\n{}", text, imported.text);
             }
