@@ -16,7 +16,7 @@ pub(super) fn folder(group: &str, files: &[(&str, &str)]) -> (TempDir, Config) {
         fs::write(folder.path().join("t").join(name), text).unwrap();
     }
     let file = folder.path().join("hp.yml");
-    fs::write(&file, format!("groups: [{{name: a, {group}}}]")).unwrap();
+    fs::write(&file, format!("groups: [{{name: a, {group}}}]\nkeys: none")).unwrap();
     let config = load(&file, &[]).unwrap();
     (folder, config)
 }
