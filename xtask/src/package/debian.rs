@@ -8,13 +8,7 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::{
-    VERSION,
-    files::compress,
-    product::Product,
-    tools::CARGO_DEB,
-    tree::{MONITOR_CONFIG, Tree},
-};
+use super::{VERSION, files::compress, tools::CARGO_DEB, tree::Tree};
 use crate::{architecture::Architecture, process};
 
 /// Packs the files. `revision` counts the packages of one version.
@@ -37,10 +31,6 @@ pub fn package(
         ),
     )?;
     compress(&changes)?;
-    if tree.product == Product::Full {
-        // `postinst` creates it, and says why.
-        fs::remove_file(tree.folder.join(MONITOR_CONFIG))?;
-    }
     tree.make_readable()?;
 
     let file = tree.product.debian_package(architecture, revision);

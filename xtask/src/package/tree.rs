@@ -27,12 +27,9 @@ const FILES: [(&str, &str); 7] = [
     ("docs", "usr/share/doc/heartprobe/docs"),
 ];
 
-/// Where the monitor's first configuration is installed.
-pub const MONITOR_CONFIG: &str = "etc/heartprobe/heartprobe.yml";
-
-/// The files that only the monitor needs. `heartprobe extract` fills `usr/share/heartprobe`.
-const MONITOR_FILES: [(&str, &str); 4] = [
-    ("probe-user/src/commands/init/heartprobe.yml", MONITOR_CONFIG),
+/// The files that only the monitor needs. `heartprobe extract` fills `usr/share/heartprobe`, and
+/// `heartprobe init` creates the configuration, which not everybody may read.
+const MONITOR_FILES: [(&str, &str); 3] = [
     ("deploy/heartprobe.service", "usr/lib/systemd/system/heartprobe.service"),
     (
         "deploy/quickstart/heartprobe-alertmanager.service",
