@@ -23,7 +23,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, DecodeError> {
 /// Like [`decode`], with the encoding of a file that has no byte order mark.
 pub fn decode_as(bytes: &[u8], encoding: &'static Encoding) -> Result<String, DecodeError> {
     let (text, encoding, is_malformed) = encoding.decode(bytes);
-    let text = with_line_feeds(text);
+    let text = with_plain_lines(text);
     // No text has NUL, but workbooks do, and so does UTF-16 that is read as UTF-8.
     let invalid =
         if is_malformed { text.find(['\0', char::REPLACEMENT_CHARACTER]) } else { text.find('\0') };
@@ -36,12 +36,15 @@ pub fn decode_as(bytes: &[u8], encoding: &'static Encoding) -> Result<String, De
     }
 }
 
-fn with_line_feeds(text: Cow<'_, str>) -> String {
+fn with_plain_lines(mut text: Cow<'_, str>) -> String {
     if text.contains('\r') {
-        text.replace("\r\n", "\n").replace('\r', "\n")
-    } else {
-        text.into_owned()
+        text = text.replace("\r\n", "\n").replace('\r', "\n").into();
     }
+    // Concatenated files have a byte order mark at the start of each part.
+    if !text.is_ascii() {
+        text = text.replace("\n\u{feff}", "\n").into();
+    }
+    text.into_owned()
 }
 
 /// Reads and [decodes](decode) a file of at most `most_bytes`.
@@ -84,6 +87,7 @@ mod tests {
             }
         }
         assert_eq!(decode(b"").as_deref(), Ok(""));
+        assert_eq!(decode("a\r\n\u{feff}b".as_bytes()).as_deref(), Ok("a\nb"));
     }
 
     #[test]
