@@ -75,11 +75,16 @@ fn blackbox_exporter_is_imported() {
     check("blackbox", &["prometheus.yml", "blackbox.yml"]);
 }
 
-/// Returns a text as Windows saves it.
-fn saved_forms(text: &str) -> [Vec<u8>; 3] {
+/// Returns a text as Windows saves it, and as it is copied from a web page.
+fn saved_forms(text: &str) -> [Vec<u8>; 4] {
     let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     let utf16 = |bytes: fn(u16) -> [u8; 2]| windows.encode_utf16().flat_map(bytes).collect();
-    [utf16(u16::to_le_bytes), utf16(u16::to_be_bytes), windows.clone().into_bytes()]
+    [
+        utf16(u16::to_le_bytes),
+        utf16(u16::to_be_bytes),
+        windows.clone().into_bytes(),
+        text.replace("  ", "\u{a0}\u{a0}").into_bytes(),
+    ]
 }
 
 #[test]
@@ -94,7 +99,7 @@ fn encodings_and_line_ends_change_nothing() {
         ("blackbox", &["prometheus.yml", "blackbox.yml"], 2),
     ] {
         let expected = fs::read_to_string(samples.join(format!("{program}.expected.yml"))).unwrap();
-        for form in 0..3 {
+        for form in 0..4 {
             let folder = folder();
             for file in files {
                 let text = fs::read_to_string(samples.join(file)).unwrap();

@@ -7,7 +7,8 @@
 //! Declare the keys of a mapping with [`keys!`], and read their values with the methods of [`Field`].
 //!
 //! Configuration, target lists, keys and templates can be UTF-8, or UTF-16 with a byte order mark,
-//! and have any line endings.
+//! and have any line endings. In YAML, a no-break space counts as a space, except in quotes or
+//! within a word.
 //!
 //! A target list may have 67 million keys and values, and one of its items 4 million. Anchors may
 //! hold 1 million values. Aliases may expand to 1 million values and 64 MiB, plus 4 values and 16
@@ -22,6 +23,7 @@ pub mod interfaces;
 mod json;
 pub mod keys;
 pub mod manual;
+mod no_break_spaces;
 pub mod problem;
 pub mod secret;
 pub mod section;
@@ -94,13 +96,7 @@ const MAX_LIST_VALUES: usize = 64 << 20;
 
 /// Reads a YAML document. A syntax error is the one problem then, since what follows it means nothing.
 pub fn parse(text: &[u8], problems: &Problems) -> Option<Node> {
-    let text = decode(text, problems)?;
-    if let Some(place) = syntax::find_no_break_space(&text) {
-        let what = "a no-break space, as copied from a web page; replace each with a plain space";
-        problems.add(place, Path::Top, what);
-        return None;
-    }
-    parse_tree(&text, problems)
+    parse_tree(&decode(text, problems)?, problems)
 }
 
 /// Reads a document that is a list, and passes on one item after the other: a tree of a million items would take gigabytes. If
@@ -132,7 +128,7 @@ fn decode(bytes: &[u8], problems: &Problems) -> Option<String> {
         let place = Place { line: error.line as u32, column: 1 };
         problems.add(place, Path::Top, "this line is not UTF-8; save the file as UTF-8");
     });
-    text.ok()
+    text.ok().map(no_break_spaces::replace)
 }
 
 fn parse_tree(text: &str, problems: &Problems) -> Option<Node> {

@@ -5,8 +5,6 @@ use serde_saphyr::{
     granit_parser::ErrorKind,
 };
 
-use crate::problem::Place;
-
 /// What is wrong with a file that exceeds a limit of the parser.
 pub const TOO_DEEP: &str = "nested too deeply; check the brackets and the spaces before each line";
 pub const TOO_MANY_VALUES: &str = "too many values; spread the targets over several lists";
@@ -91,22 +89,6 @@ const fn advice(mistake: &ErrorKind) -> &'static str {
         }
         _ => "",
     }
-}
-
-/// Finds a no-break space that stands for a plain one. YAML takes it for a letter, so it would make
-/// a comment part of a value, or cause an error that names something else.
-pub(crate) fn find_no_break_space(text: &str) -> Option<Place> {
-    if !text.contains('\u{a0}') {
-        return None;
-    }
-    (1..).zip(text.lines()).find_map(|(line, text)| {
-        let plain = text.split(['"', '\'', '#']).next()?;
-        let (at, _) = plain.match_indices('\u{a0}').find(|&(at, space)| {
-            !plain[..at].ends_with(char::is_alphanumeric)
-                || !plain[at + space.len()..].starts_with(char::is_alphanumeric)
-        })?;
-        Some(Place { line, column: plain[..at].chars().count() as u32 + 1 })
-    })
 }
 
 #[cfg(test)]

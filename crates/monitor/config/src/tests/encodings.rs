@@ -1,4 +1,4 @@
-//! Files as Windows tools save them.
+//! Files as Windows tools save them, and text that was copied from a web page.
 
 use std::fs;
 
@@ -7,10 +7,15 @@ use heartprobe_yaml::{self as yaml, keys, secret};
 use super::*;
 
 /// Returns the text in each form that people save it in.
-fn forms(text: &str) -> [Vec<u8>; 3] {
+fn forms(text: &str) -> [Vec<u8>; 4] {
     let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     let utf16 = |bytes: fn(u16) -> [u8; 2]| windows.encode_utf16().flat_map(bytes).collect();
-    [utf16(u16::to_le_bytes), utf16(u16::to_be_bytes), windows.into()]
+    [
+        utf16(u16::to_le_bytes),
+        utf16(u16::to_be_bytes),
+        text.replace(' ', "\u{a0}").into(),
+        windows.into(),
+    ]
 }
 
 #[test]
@@ -26,7 +31,7 @@ fn configuration_lists_and_keys_are_read_in_every_form() {
         ("t.json", "[\n  {\"targets\": [\"192.0.2.3\"]}\n]\n"),
     ];
     let folder = tempfile::tempdir().unwrap();
-    for form in 0..3 {
+    for form in 0..4 {
         for (name, text) in files {
             fs::write(folder.path().join(name), &forms(text)[form]).unwrap();
         }
@@ -36,20 +41,6 @@ fn configuration_lists_and_keys_are_read_in_every_form() {
         let lists = config.read_lists(false).unwrap();
         config.add(&lists);
         assert_eq!(labels(config), ["192.0.2.1:7", "192.0.2.2:7", "192.0.2.3:7"]);
-    }
-}
-
-#[test]
-fn no_break_space_is_refused_where_it_stands_for_a_space() {
-    let config = |line: &str| {
-        format!("groups:\n- name: a\n  targets: []\n  labels:\n{line}").replace('~', "\u{a0}")
-    };
-    for (line, column) in [("    rack: r7~# top", 13), ("    rack:~r7", 10), ("~~~~rack: r7", 1)] {
-        let said = says(&config(line));
-        assert!(said.starts_with(&format!("hp.yml:5:{column}: a no-break space")), "{said}");
-    }
-    for line in ["    rack: Rack~7 # the~~top", "    rack: '~7'"] {
-        assert!(read(&config(line)).is_ok(), "{line}");
     }
 }
 
