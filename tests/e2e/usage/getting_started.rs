@@ -207,6 +207,32 @@ fn configuration_is_private_after_an_installation_and_after_an_upgrade() {
 }
 
 #[test]
+fn upgrade_leaves_the_monitor_running_if_its_configuration_is_refused() {
+    require_root!();
+    let net = Net::new();
+    let machine = Machine::start(&net.monitor);
+    machine.succeed(
+        "sudo apt install './target/package/heartprobe_*.deb'
+        echo 'jobs: [{name: backup, every: 1d}]' > /etc/heartprobe/heartprobe.yml
+        mkdir -p /run/systemd/system /run/bin
+        ln -s /bin/true /run/bin/systemctl
+        ln -s /bin/echo /run/bin/deb-systemd-invoke",
+    );
+    let postinst = root().join("deploy/debian/postinst");
+    let upgrade = format!(
+        "PATH=/run/bin:$PATH DPKG_MAINTSCRIPT_PACKAGE=heartprobe sh '{}' configure 0.10.0-1",
+        postinst.display()
+    );
+    let refused = machine.succeed(&upgrade);
+    assert!(refused.contains("add `keys: none`"), "{refused}");
+    assert!(refused.contains("try-restart heartprobe-prometheus.service "), "{refused}");
+
+    machine.succeed("echo 'keys: none' >> /etc/heartprobe/heartprobe.yml");
+    let accepted = machine.succeed(&upgrade);
+    assert!(accepted.contains("try-restart heartprobe.service "), "{accepted}");
+}
+
+#[test]
 fn alerting_page_leads_to_a_message() {
     /// What the reader has before: a monitor, and a Prometheus that knows no Alertmanager.
     const INSTALLED: &str = "

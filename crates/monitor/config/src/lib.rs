@@ -136,9 +136,10 @@ pub fn load(path: &path::Path, sections: &[Section]) -> Result<Config, Errors> {
 /// Returns the error for a configuration that would believe anybody's reports.
 fn missing_key(folder: &path::Path) -> String {
     format!(
-        "missing; without a key, anybody can report the failure of a service or job. Create one \
-         with `heartprobe keygen --out {}`, copy it to the hosts, and add `keys: {{current: key}}`. \
-         To do without a key, add `keys: none`",
+        "missing; without a key, anybody can report the failure of a service or job. Add \
+         `keys: {{current: key}}`, and give the hosts the same file; if it does not exist, create it \
+         with `heartprobe keygen --out {}`. If your hosts send without a key and must go on doing \
+         so, add `keys: none` instead",
         folder.join("key").display()
     )
 }
