@@ -67,7 +67,7 @@ pub enum TestPart {
     Seeds,
     /// The end-to-end tests that hold for every engine, with AF_XDP and with live frames; needs root
     Engines,
-    /// A rolling upgrade from the previous release, which is built from git, and a rollback; needs root
+    /// A rolling upgrade from the previous release, which is built from git; needs root
     Upgrade,
     /// Two minutes of faults; needs root
     Soak,
@@ -185,7 +185,7 @@ fn run_part(run: &mut TestRun<'_>, part: TestPart, options: &TestOptions) {
             }
             return;
         }
-        TestPart::Upgrade => ("upgrade and rollback", |run, _| run.upgrade()),
+        TestPart::Upgrade => ("rolling upgrade", |run, _| run.upgrade()),
         TestPart::Soak => ("soak", |run, _| run.soak()),
         TestPart::Simulate => ("simulations", |run, _| {
             simulate::run(run.root, &simulate::SimulateOptions::SHORT).map(|()| StepResult::Done)
