@@ -58,6 +58,11 @@ impl HttpCheck {
             }
         };
         deadline.briefly(read_line).await;
+        // `<html>` explains nothing. The content type cannot tell, because many servers call every
+        // text HTML.
+        if body.line().starts_with('<') {
+            *body = CheckOutput::default();
+        }
         let url = redacted(&self.uri);
         Err(Fault::Status { url, status }.into())
     }

@@ -190,6 +190,13 @@ async fn failed_request_has_the_first_line_of_its_body() {
 }
 
 #[tokio::test]
+async fn failed_request_has_no_line_of_an_html_page() {
+    let page = serve_once("HTTP/1.1 502 Bad Gateway\r\n\r\n\n<html>\r\n<h1>502</h1>\r\n");
+    let check = Check::Http(HttpCheck::parse(&page).unwrap());
+    assert_eq!(check.reason(LIMIT).await, "HTTP 502");
+}
+
+#[tokio::test]
 async fn file_check_requires_a_recent_file() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("stamp");
