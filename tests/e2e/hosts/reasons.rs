@@ -142,10 +142,10 @@ fn every_monitor_says_why_a_check_fails() {
         let is_recorded =
             eventually(WITHIN, || events().as_array().unwrap().iter().any(has_fields));
         assert!(is_recorded, "{}", events());
-        let metrics = monitor.metrics();
-        let mut labels =
-            metrics.lines().filter(|line| line.starts_with("heartprobe_incident_affected"));
-        assert!(labels.all(|line| !line.contains("exited")), "{metrics}");
+        let scrape = monitor.scrape();
+        for series in scrape.all("heartprobe_incident_affected", &[]) {
+            assert!(!series.label("cause").unwrap().contains("exited"), "{series:?}");
+        }
     }
     for (command, line) in [
         ("status", "app on web-3: timed out after 1 s"),

@@ -140,6 +140,15 @@ impl<'net> Trial<'net> {
             let first = id(&self.monitors[0]);
             first.is_some() && self.monitors.iter().all(|monitor| id(monitor) == first)
         });
+        // Different labels would be two alerts in Prometheus.
+        let labels = |monitor: &Daemon<'_>| {
+            let scrape = monitor.scrape();
+            let wanted = [("id", &*id(&self.monitors[0]).unwrap())];
+            scrape.all("heartprobe_incident_affected", &wanted).next().unwrap().labels.clone()
+        };
+        for monitor in &self.monitors[1..] {
+            assert_eq!(labels(monitor), labels(&self.monitors[0]));
+        }
         self.open.insert(scope.to_owned(), id(&self.monitors[0]).unwrap());
     }
 

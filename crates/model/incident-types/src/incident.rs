@@ -76,6 +76,10 @@ pub struct Headline {
     pub total: u32,
     /// The dead parent, the first measurement, the names of a few hosts, or the cause of a single host's verdict; may be empty.
     pub cause: String,
+    /// The sentence with which it opened, as a [label](crate::summary_label). It is empty if a
+    /// monitor that lacks this field may export the incident, or has done so.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub summary: String,
     /// The labels that its first hosts share.
     pub labels: BTreeMap<String, String>,
     /// The address of its page.
@@ -140,6 +144,7 @@ impl Headline {
             opened,
             total: 0,
             cause: String::new(),
+            summary: String::new(),
             labels: BTreeMap::new(),
             url: String::new(),
             ended: None,

@@ -31,6 +31,8 @@ pub mod search;
 mod settings;
 #[doc(hidden)]
 pub mod shared;
+#[doc(hidden)]
+pub mod summary_label;
 pub mod text;
 mod timing;
 mod view;

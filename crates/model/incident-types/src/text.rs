@@ -7,7 +7,7 @@ use crate::{
     Headline, Incident, IncidentKind, IncidentScope, Measurement, Pattern, Timing, WrittenTime,
 };
 
-/// In a total, precedes the part of one owner. The shipped alert rules look for it.
+/// In a total, precedes the part of one owner.
 const INCLUDING: &str = ", including ";
 
 /// Once an incident has lasted this long (ms), a time of day no longer says which day is meant.

@@ -57,6 +57,11 @@ impl PageUrls {
         self.peers().get(monitor)?.version.clone()
     }
 
+    /// Returns whether another monitor ran release 0.10.0 when it was last heard.
+    pub fn has_peer_without_version(&self) -> bool {
+        self.peers().values().any(|peer| peer.version.is_none())
+    }
+
     fn peers(&self) -> MutexGuard<'_, HashMap<Arc<str>, Carried>> {
         self.peers.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -113,6 +118,7 @@ fn version_is_that_of_the_last_message() {
     for (message, version) in [(current, Some(VERSION)), (of_0_10_0, None)] {
         receiver.hear(&TopicMessage::parse(0, &message).unwrap()).unwrap();
         assert_eq!(receiver.version_of("mon-1").as_deref(), version);
+        assert_eq!(receiver.has_peer_without_version(), version.is_none());
         assert_eq!(receiver.of("mon-1").unwrap(), "http://mon-1");
     }
 }

@@ -1,7 +1,4 @@
 //! The series of incidents. Alerts take their labels from a series that never changes them.
-//!
-//! The total of a page is part of the label `cause`, so that alert rules from earlier releases show
-//! it too.
 
 use std::{io, sync::Arc};
 
@@ -12,6 +9,7 @@ use crate::snapshot::Live;
 
 const NAME: &str = "heartprobe_incident_affected";
 const WAVE: &str = "incident_wave";
+const SUMMARY: &str = "summary";
 const NOTE: &str = "heartprobe_incident_note";
 const TEXT: &str = "heartprobe_incident_text";
 
@@ -39,11 +37,14 @@ pub(super) fn write(
             ("cause", &headline.cause),
             ("url", &headline.url),
         ];
+        // An incident without it keeps its labels, even a configured one of this name.
+        let has_summary = !headline.summary.is_empty();
         let shared = headline.labels.iter().map(|(name, value)| {
             // As Prometheus resolves conflicts.
             let mut free = name.clone();
             while own.iter().any(|(name, _)| *name == free)
                 || free == WAVE
+                || free == SUMMARY && has_summary
                 || free != *name && headline.labels.contains_key(&free)
             {
                 free.insert_str(0, "exported_");
@@ -51,9 +52,10 @@ pub(super) fn write(
             (free.into(), value.as_str().into())
         });
         text.push(&super::text::series(NAME, own));
-        // Without it the first wave has the labels that release 0.2.0 gave it.
+        // The first wave lacks the label.
         let wave = (headline.wave > 0).then(|| (WAVE.into(), headline.wave.to_string().into()));
-        text.labels(&shared.chain(wave).collect::<Vec<_>>());
+        let summary = has_summary.then(|| (SUMMARY.into(), headline.summary.as_str().into()));
+        text.labels(&shared.chain(wave).chain(summary).collect::<Vec<_>>());
         text.number(if headline.ended.is_some() { 0 } else { incident.affected.max(1) });
         text.end()?;
     }

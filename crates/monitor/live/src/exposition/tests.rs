@@ -38,6 +38,21 @@ fn incident_has_one_series_with_the_labels_of_its_scope() {
 }
 
 #[test]
+fn summary_displaces_a_configured_label_only_in_incidents_that_have_it() {
+    let sample = sample();
+    let [mut stored, mut new] = ["stored", "new"].map(incident);
+    for incident in [&mut stored, &mut new] {
+        incident.headline.labels = [("summary".to_owned(), "mine".to_owned())].into();
+    }
+    new.headline.summary = "down".to_owned();
+    sample.live.incidents.publish(vec![stored.into(), new.into()], Vec::new());
+    let series = &parse(&text(&sample))["heartprobe_incident_affected"].series;
+    let labels = series.iter().flat_map(|series| series.1.split(','));
+    let labels: Vec<_> = labels.filter(|label| label.contains("summary=")).collect();
+    assert_eq!(labels, ["summary=mine", "exported_summary=mine", "summary=down"]);
+}
+
+#[test]
 fn open_incident_is_reported_with_the_identity_and_time_of_its_working_monitor() {
     const WORKING: &str = "heartprobe_monitor_working_timestamp_seconds";
     let sample = sample();

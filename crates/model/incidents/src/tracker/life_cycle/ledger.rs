@@ -11,7 +11,7 @@ use probe_common::index::TargetIndex;
 
 use super::recovery;
 use crate::{
-    Headline, Incident, Milestone, Pattern,
+    Headline, Incident, Milestone, Pattern, summary_label,
     text::{self, Locale},
     tracker::{
         grouping::{Placement, limit},
@@ -257,6 +257,10 @@ impl Ledger {
             name_remaining(Arc::make_mut(&mut open.incident), step.view.fleet());
             is_any_over |= open.is_over();
             if std::mem::take(&mut open.is_new) {
+                if !open.is_adopted && !step.view.has_peer_without_summaries() {
+                    let incident = Arc::make_mut(&mut open.incident);
+                    incident.headline.summary = summary_label::of(&incident.summary);
+                }
                 opened.push(open.incident.clone());
             }
         }
