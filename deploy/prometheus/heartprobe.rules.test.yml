@@ -22,25 +22,30 @@ tests:
         exp_alerts:
           - exp_labels: {kind: 'down', severity: 'critical', id: 'a1', since: '22:05 UTC', url: 'http://a:9862/incidents/a1', scope: 'rack=r07', total: '81', cause: 'behind tor-r07', site: 'fra'}
             exp_annotations:
-              summary: 'rack=r07: 81 of 81 hosts down since 22:05 UTC, behind tor-r07'
+              summary: 'rack=r07: behind tor-r07'
               description: 'Hosts that have something in common do not answer. http://a:9862/incidents/a1'
               runbook_url: 'http://a:9862/incidents/a1'
 
-  - name: 'The last text before an alert resolves has the peak and the time of recovery'
+  - name: 'Without the live sentence, an alert has the one with which its incident opened'
     interval: 30s
     input_series:
-      - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x3000'}
-      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="down", severity="critical", id="a1", since="22:05 UTC", url="u", scope="rack=r07", total="81"}', values: '60 81 81 1x4 0x4'}
-      - {series: 'heartprobe_incident_note{instance="a", job="heartprobe", id="a1", note="recovered at 22:07 UTC"}', values: '_x3 1x4'}
-      - {series: 'heartprobe_incident_note{instance="b", job="heartprobe", id="a1", note="recovered at 22:07 UTC"}', values: '_x3 1x4'}
-      - {series: 'heartprobe_incident_note{instance="a", job="heartprobe", id="b2", note="down 8 times in 5 min"}', values: '1x8'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="down", id="a1", url="u", scope="rack=r07", summary="rack=r07: 60 of 81 hosts down since 22:05 UTC"}', values: '60 81'}
+      - {series: 'heartprobe_incident_text{instance="a", job="heartprobe", id="a1", text="rack=r07: 81 of 81 hosts down since 22:05 UTC"}', values: '_ 81 stale'}
     alert_rule_test:
       - alertname: HeartprobeHostsDown
-        eval_time: 3m30s
+        eval_time: 30s
         exp_alerts:
-          - exp_labels: {kind: 'down', severity: 'critical', id: 'a1', since: '22:05 UTC', url: 'u', scope: 'rack=r07', total: '81'}
+          - exp_labels: &opened {kind: 'down', id: 'a1', url: 'u', scope: 'rack=r07', summary: 'rack=r07: 60 of 81 hosts down since 22:05 UTC'}
             exp_annotations:
-              summary: 'rack=r07: 81 of 81 hosts down since 22:05 UTC; recovered at 22:07 UTC'
+              summary: 'rack=r07: 81 of 81 hosts down since 22:05 UTC'
+              description: 'Hosts that have something in common do not answer. u'
+              runbook_url: 'u'
+      - alertname: HeartprobeHostsDown
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: *opened
+            exp_annotations:
+              summary: 'rack=r07: 60 of 81 hosts down since 22:05 UTC'
               description: 'Hosts that have something in common do not answer. u'
               runbook_url: 'u'
 
@@ -57,7 +62,7 @@ tests:
         exp_alerts:
           - exp_labels: {kind: 'down', severity: 'critical', id: 'a1', since: '22:05 UTC', url: 'u', scope: 'group=web', total: '337', cause: 'namely a, b and 14 more'}
             exp_annotations:
-              summary: 'group=web: hosts down since 22:05 UTC, at first a, b and 14 more'
+              summary: 'group=web: namely a, b and 14 more'
               description: 'Hosts that have something in common do not answer. u'
               runbook_url: 'u'
       - alertname: HeartprobeHostsDown
@@ -81,7 +86,7 @@ tests:
         exp_alerts:
           - exp_labels: {kind: 'down', severity: 'critical', id: 'a1', since: '22:05 UTC', url: 'u', scope: 'group=web', total: '337', cause: 'namely a, b and 14 more'}
             exp_annotations:
-              summary: 'group=web: 300 of 337 hosts down since 22:05 UTC, at first a, b and 14 more'
+              summary: 'group=web: namely a, b and 14 more'
               description: 'Hosts that have something in common do not answer. u'
               runbook_url: 'u'
 
@@ -99,7 +104,7 @@ tests:
         exp_alerts:
           - exp_labels: {kind: 'down', severity: 'critical', id: 'a1', since: '22:05 UTC', url: 'http://a:9862/incidents/a1', scope: 'target=web/web-1', total: '1', group: 'web', target: 'web-1'}
             exp_annotations:
-              summary: 'target=web/web-1: down since 22:05 UTC'
+              summary: 'target=web/web-1'
               description: 'A host does not answer. http://a:9862/incidents/a1'
               runbook_url: 'http://a:9862/incidents/a1'
 
@@ -117,7 +122,7 @@ tests:
         exp_alerts:
           - exp_labels: {kind: 'service', severity: 'critical', id: 'a1', since: '22:05 UTC', url: 'http://a:9862/incidents/a1', scope: 'group=web', total: '2000000', service: 'nginx'}
             exp_annotations:
-              summary: 'group=web: 1000000 of 2000000 hosts without nginx since 22:05 UTC'
+              summary: 'group=web'
               description: 'A service sends no heartbeats or reported a failure. http://a:9862/incidents/a1'
               runbook_url: 'http://a:9862/incidents/a1'
 
@@ -144,7 +149,7 @@ tests:
         exp_alerts:
           - exp_labels: {kind: 'job', severity: 'critical', id: 'a1', since: '02:20 UTC', url: 'http://a:9862/incidents/a1', scope: 'job=db-1/backup', total: '1', cause: 'backup on db-1 failed with status 3', job_name: 'backup', target: 'db-1'}
             exp_annotations:
-              summary: 'backup on db-1 failed with status 3'
+              summary: 'job=db-1/backup: backup on db-1 failed with status 3'
               description: 'A job failed, did not start or runs too long. http://a:9862/incidents/a1'
               runbook_url: 'http://a:9862/incidents/a1'
 
@@ -182,7 +187,7 @@ tests:
         exp_alerts:
           - exp_labels: {kind: 'partition', severity: 'critical', id: 'a1', since: '02:20 UTC', url: 'http://a:9862/incidents/a1', scope: 'rack=r5<>*', total: '40', cause: '640 of 640 pairs of hosts cannot reach each other', rack: 'r5'}
             exp_annotations:
-              summary: 'rack=r5<>*: 640 of 640 pairs of hosts cannot reach each other, since 02:20 UTC'
+              summary: 'rack=r5<>*: 640 of 640 pairs of hosts cannot reach each other'
               description: 'Hosts answer the monitor, but do not reach each other. http://a:9862/incidents/a1'
               runbook_url: 'http://a:9862/incidents/a1'
 
@@ -200,7 +205,7 @@ tests:
         exp_alerts:
           - exp_labels: {kind: 'loss', severity: 'critical', id: 'a1', since: '22:05 UTC', url: 'http://a:9862/incidents/a1', scope: 'rack=r20', total: '80', cause: 'loses 30 % of pings'}
             exp_annotations:
-              summary: 'rack=r20: loses 30 % of pings, since 22:05 UTC (80 of 80 hosts)'
+              summary: 'rack=r20: loses 30 % of pings'
               description: 'Hosts that have something in common are alive, but lose pings. http://a:9862/incidents/a1'
               runbook_url: 'http://a:9862/incidents/a1'
 
@@ -218,7 +223,7 @@ tests:
         exp_alerts:
           - exp_labels: {kind: 'loss', severity: 'warning', id: 'a1', since: '22:05 UTC', url: 'http://a:9862/incidents/a1', scope: 'target=web/web-1', total: '1', cause: 'loses 30 % of pings', group: 'web', target: 'web-1'}
             exp_annotations:
-              summary: 'target=web/web-1: loses 30 % of pings, since 22:05 UTC'
+              summary: 'target=web/web-1: loses 30 % of pings'
               description: 'A host is alive, but loses pings. http://a:9862/incidents/a1'
               runbook_url: 'http://a:9862/incidents/a1'
 
@@ -236,7 +241,7 @@ tests:
         exp_alerts:
           - exp_labels: {kind: 'mtu', severity: 'warning', id: 'a1', since: '22:05 UTC', url: 'http://a:9862/incidents/a1', scope: 'target=web/web-1', total: '1', cause: 'packets of 1500 bytes are lost, at most 1400 pass', group: 'web', target: 'web-1'}
             exp_annotations:
-              summary: 'target=web/web-1: packets of 1500 bytes are lost, at most 1400 pass, since 22:05 UTC'
+              summary: 'target=web/web-1: packets of 1500 bytes are lost, at most 1400 pass'
               description: 'Hosts answer small pings, but not large ones. http://a:9862/incidents/a1'
               runbook_url: 'http://a:9862/incidents/a1'
 
@@ -255,7 +260,7 @@ tests:
         exp_alerts:
           - exp_labels: {kind: 'slow', severity: 'warning', id: 'a1', since: '22:05 UTC', url: 'http://a:9862/incidents/a1', scope: 'site=lon', total: '80', cause: '48 ms, usually 9 ms'}
             exp_annotations:
-              summary: 'site=lon: 48 ms, usually 9 ms, since 22:05 UTC (80 of 80 hosts)'
+              summary: 'site=lon: 48 ms, usually 9 ms'
               description: 'Hosts that have something in common reply much more slowly than usual. http://a:9862/incidents/a1'
               runbook_url: 'http://a:9862/incidents/a1'
 
@@ -274,7 +279,7 @@ tests:
         exp_alerts:
           - exp_labels: {kind: 'slow', severity: 'warning', id: 'a1', since: '22:05 UTC', url: 'http://a:9862/incidents/a1', scope: 'target=web/web-1', total: '1', cause: '48 ms, usually 9 ms', group: 'web', target: 'web-1'}
             exp_annotations:
-              summary: 'target=web/web-1: 48 ms, usually 9 ms, since 22:05 UTC'
+              summary: 'target=web/web-1: 48 ms, usually 9 ms'
               description: 'A host replies much more slowly than usual. http://a:9862/incidents/a1'
               runbook_url: 'http://a:9862/incidents/a1'
 
@@ -837,21 +842,6 @@ tests:
     promql_expr_test:
       - {expr: *firing, eval_time: 1m}
       - {expr: *firing, eval_time: 5m, exp_samples: [{labels: '{alertname="HeartprobeMonitorNoLeader"}', value: 1}]}
-
-  - name: 'The last text about a host says if it has not recovered'
-    interval: 30s
-    input_series:
-      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="down", id="a1", since="22:05 UTC", url="u", scope="target=web/web-1", target="web-1"}', values: '1x4'}
-      - {series: 'heartprobe_incident_note{instance="a", job="heartprobe", id="a1", note="in maintenance"}', values: '1x4'}
-    alert_rule_test:
-      - alertname: HeartprobeTargetDead
-        eval_time: 1m
-        exp_alerts:
-          - exp_labels: {kind: 'down', id: 'a1', since: '22:05 UTC', url: 'u', scope: 'target=web/web-1', target: 'web-1'}
-            exp_annotations:
-              summary: 'target=web/web-1: down since 22:05 UTC; in maintenance'
-              description: 'A host does not answer. u'
-              runbook_url: 'u'
 
   - name: 'Watchdog fires only while a monitor can alert'
     interval: 30s

@@ -6,10 +6,9 @@ groups:
   #
   # last_over_time  An alert continues through failed scrapes, and for a day after its monitor has died.
   # min             An incident that has ended is 0 and its id is never used again, so one monitor that reports the end is enough.
-  # max_over_time   The fallback has the peak, because the message of a resolved alert repeats its last text.
+  # max_over_time   The value is the peak of affected hosts, so a threshold on it resolves no alert before its incident ends.
   # query           The monitor's sentence changes. As a label it would make a new alert each time.
-  # else            The fallback, during failed scrapes and in most rules for Grafana.
-  #                 It omits a count of 1, which is also the value of an open incident whose hosts have all recovered.
+  # else            During failed scrapes: the sentence with which the incident opened, or else its scope and cause.
   - name: heartprobe-outages
     rules:
       # Incidents whose 0 may never have been scraped: their cluster went on working for a minute after it last reported them.
@@ -37,7 +36,7 @@ groups:
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="down", target="", scope!="other"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: &hosts '{{ range printf "topk(1, heartprobe_incident_text{id=%q})" $labels.id | query }}{{ .Labels.text }}{{ else }}{{ $labels.scope }}: {{ if eq $labels.total "0" }}too few working hosts{{ else }}{{ if $labels.target }}{{ else if or (le $value 1.0) (match " down, including " (or $labels.cause "")) }}hosts {{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts {{ end }}{{ if eq $labels.kind "service" }}{{ if $labels.target }}down{{ else }}without {{ $labels.service }}{{ end }}{{ else if eq $labels.kind "zombie" }}alive but not serving{{ else if eq $labels.kind "slow" }}overloaded{{ else if eq $labels.kind "disputed" }}only partly reachable{{ else }}{{ $labels.kind }}{{ end }}{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ reReplaceAll "^namely" "at first" . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}{{ end }}'
+          summary: &sentence '{{ range printf "topk(1, heartprobe_incident_text{id=%q})" $labels.id | query }}{{ .Labels.text }}{{ else }}{{ with $labels.summary }}{{ . }}{{ else }}{{ $labels.scope }}{{ with $labels.cause }}: {{ . }}{{ end }}{{ end }}{{ end }}'
           description: 'Hosts that have something in common do not answer. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -46,7 +45,7 @@ groups:
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="down", target!=""}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: *hosts
+          summary: *sentence
           description: 'A host does not answer. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -56,7 +55,7 @@ groups:
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="zombie", scope!="other"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: *hosts
+          summary: *sentence
           description: 'Several services, or the reflector, are dead. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -66,7 +65,7 @@ groups:
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="service", scope!="other"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: *hosts
+          summary: *sentence
           description: 'A service sends no heartbeats or reported a failure. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -75,7 +74,7 @@ groups:
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="job"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: &finding '{{ range printf "topk(1, heartprobe_incident_text{id=%q})" $labels.id | query }}{{ .Labels.text }}{{ else }}{{ $labels.cause }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}{{ end }}'
+          summary: *sentence
           description: 'A job failed, did not start or runs too long. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -84,7 +83,7 @@ groups:
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="partition"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: &measured '{{ range printf "topk(1, heartprobe_incident_text{id=%q})" $labels.id | query }}{{ .Labels.text }}{{ else }}{{ $labels.scope }}: {{ or $labels.cause $labels.kind }}, since {{ $labels.since }}{{ if and (gt $value 1.0) (ne $labels.kind "partition") }} ({{ $value | printf "%.0f" }} of {{ $labels.total }} hosts){{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}{{ end }}'
+          summary: *sentence
           description: 'Hosts answer the monitor, but do not reach each other. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -93,7 +92,7 @@ groups:
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="cluster"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: *finding
+          summary: *sentence
           description: 'The monitors of another cluster are dead, or do not reach the archive. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -103,7 +102,7 @@ groups:
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="unwatched", scope!~"unwatched=(quorum|storage|discovery|reload|overload|notifications)(/.*)?"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: *finding
+          summary: *sentence
           description: 'The monitor cannot watch some hosts or jobs, and would miss their failure. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -113,7 +112,7 @@ groups:
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="certificate"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: *finding
+          summary: *sentence
           description: 'A certificate expires soon, or has expired. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -123,7 +122,7 @@ groups:
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="loss", target="", scope!="other"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: *measured
+          summary: *sentence
           description: 'Hosts that have something in common are alive, but lose pings. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -132,7 +131,7 @@ groups:
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="loss", target!=""}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: *measured
+          summary: *sentence
           description: 'A host is alive, but loses pings. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -142,7 +141,7 @@ groups:
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="mtu", scope!="other"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: *measured
+          summary: *sentence
           description: 'Hosts answer small pings, but not large ones. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -152,7 +151,7 @@ groups:
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="flapping", scope!="other"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: *hosts
+          summary: *sentence
           description: 'Hosts go down repeatedly. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -163,7 +162,7 @@ groups:
           and on (id) heartprobe:latency_incidents
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: *measured
+          summary: *sentence
           description: 'Hosts that have something in common reply much more slowly than usual. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -173,7 +172,7 @@ groups:
           and on (id) heartprobe:latency_incidents
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: *measured
+          summary: *sentence
           description: 'A host replies much more slowly than usual. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -186,7 +185,7 @@ groups:
           unless on (id) heartprobe:dropped_incidents
         for: 10m
         annotations:
-          summary: *hosts
+          summary: *sentence
           description: 'Hosts answer late or report too much load. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -197,7 +196,7 @@ groups:
           unless on (id) heartprobe:dropped_incidents
         for: 10m
         annotations:
-          summary: *hosts
+          summary: *sentence
           description: 'Hosts are alive, but some or all monitors do not reach them. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -213,7 +212,7 @@ groups:
             floor(log2(max by (id) (max_over_time(heartprobe_incident_affected{scope="other"}[1d]))))
           )
         annotations:
-          summary: '{{ range printf "topk(1, heartprobe_incident_text{id=%q})" $labels.id | query }}{{ .Labels.text }}{{ else }}other: {{ $value | printf "%.0f" }} more hosts with the symptom {{ $labels.kind }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}{{ end }}'
+          summary: *sentence
           description: 'These hosts are too many to have an incident each. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 

@@ -8,7 +8,6 @@ mod carrier;
 pub mod dashboards;
 mod events;
 mod front;
-mod grafana_sentence;
 mod graphs;
 mod latency;
 mod long_ranges;

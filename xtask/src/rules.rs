@@ -1,7 +1,5 @@
 //! Prometheus' alerting rules as Grafana-managed ones, for those who alert by Grafana itself.
 
-mod sentence;
-
 use std::{collections::BTreeMap, fs, path::Path};
 
 use anyhow::{Context as _, Result};
@@ -18,23 +16,23 @@ const ABSENT: &str = "HeartprobeMonitorAbsent";
 
 /// Selects nothing, but reads all that the rules of incidents read, and so fails when they do.
 const INCIDENT_CANARY: &str = "count(last_over_time(heartprobe_incident_affected[1d]) \
-    or heartprobe_incident_text or heartprobe:dropped_incidents) < 0";
-
-/// Each series above this value is an alert, also a 0.
-const THRESHOLD: i32 = -1;
+    or heartprobe:dropped_incidents) < 0";
 
 /// The alerts that are about failed scrapes, and so must not bridge them.
 const ABOUT_SCRAPES: [&str; 3] = [ABSENT, "HeartprobeClusterAbsent", "HeartprobeMonitorDown"];
 
-/// The alerts that get the monitor's sentence, because the fallback lacks the reason of a failed
-/// check. That doubles the cost of their queries.
-const ABOUT_CHECKS: [&str; 2] = ["HeartprobeServiceDead", "HeartprobeTargetZombie"];
+/// Precedes the query of each rule for incidents, for those who read it in Grafana.
+const WHY_A_DAY: &str = "\
+    # One series for each open incident. It reads a day, so that failed scrapes and dead monitors\n\
+    # resolve no alert. An incident has ended once any monitor reports it as 0.\n";
 
-/// Ends the part of a summary that quotes the monitor. The fallback follows.
-const END_OF_QUOTE: &str = "{{ .Labels.text }}{{ else }}";
+/// Leaves out the incidents whose end was missed. Its recording is most of a query's length.
+const UNLESS_DROPPED: &str = "unless on (id) heartprobe:dropped_incidents";
+const WHY_DROPPED: &str = "# If that 0 was never scraped: the cluster has since worked for a minute without the incident.";
 
-/// Begins the part of a summary that adds the note of an incident.
-const NOTE_QUERY: &str = "{{ range printf";
+/// The summary of each rule for incidents. Grafana's templates cannot query the live sentence.
+const SUMMARY: &str = "{{ with .Labels.summary }}{{ . }}{{ else }}\
+    {{ .Labels.scope }}{{ with .Labels.cause }}: {{ . }}{{ end }}{{ end }}";
 
 #[derive(Deserialize)]
 struct RuleFile {
@@ -141,25 +139,28 @@ fn restrict_to_kind(expression: &str) -> String {
 }
 
 impl Alert {
+    fn is_of_incidents(&self) -> bool {
+        self.expr.contains(UNLESS_DROPPED)
+    }
+
     fn query(&self, file: &RuleFile) -> String {
         let expression = match self.expr.trim() {
+            expression if self.is_of_incidents() => {
+                let explained = format!("{WHY_DROPPED}\n{UNLESS_DROPPED}");
+                WHY_A_DAY.to_owned() + &expression.replace(UNLESS_DROPPED, &explained)
+            }
             expression if self.name == ABSENT => format!("{expression}\nor {INCIDENT_CANARY}"),
             expression if ABOUT_SCRAPES.contains(&&*self.name) => expression.to_owned(),
             expression => bridge_failed_scrapes(expression),
         };
-        let alerts = restrict_to_kind(&file.inline_recordings(expression));
-        if self.has_sentence() { sentence::query(&alerts) } else { alerts }
-    }
-
-    fn has_sentence(&self) -> bool {
-        ABOUT_CHECKS.contains(&&*self.name)
+        restrict_to_kind(&file.inline_recordings(expression))
     }
 
     /// Returns what the description must add to be true in Grafana.
     fn caveat(&self) -> &'static str {
         if self.name == ABSENT {
             " This alert also fires when Grafana cannot query the incidents."
-        } else if self.annotations.values().any(|text| text.contains(NOTE_QUERY)) {
+        } else if self.is_of_incidents() {
             " Maintenance and removal also resolve this alert; the link says how it ended."
         } else {
             ""
@@ -169,18 +170,17 @@ impl Alert {
     fn for_grafana(&self, file: &RuleFile) -> Value {
         // Grafana reads `$` as the beginning of a variable of the environment, in some versions; these names need none.
         let template = |(name, text): (&String, &String)| {
-            // Its templates cannot run queries.
-            let text = text.split_once(END_OF_QUOTE).map_or(&**text, |(_, fallback)| fallback);
-            let text = text.split_once(NOTE_QUERY).map_or(text, |(text, _)| text);
             let text = match &**name {
                 "description" => format!("{text}{}", self.caveat()),
-                "summary" if self.has_sentence() => sentence::summary(text),
-                _ => text.to_owned(),
+                "summary" if self.is_of_incidents() => SUMMARY.to_owned(),
+                _ => text.clone(),
             };
             let text = text.replace("$labels", ".Labels").replace("$value", ".Values.query.Value");
             (name.clone(), text.into())
         };
         let annotations: serde_json::Map<_, _> = self.annotations.iter().map(template).collect();
+        // An incident has at least one host. The other queries may also return a 0 as an alert.
+        let threshold = if self.is_of_incidents() { 0 } else { -1 };
         let on_error = match &*self.name {
             // Its `for` outlasts a restart of Prometheus.
             ABSENT => "Alerting",
@@ -202,7 +202,7 @@ impl Alert {
                     "refId": "fires", "datasourceUid": "__expr__", "relativeTimeRange": {"from": 0, "to": 0},
                     "model": {
                         "refId": "fires", "type": "threshold", "expression": "query",
-                        "conditions": [{"evaluator": {"type": "gt", "params": [THRESHOLD]}}],
+                        "conditions": [{"evaluator": {"type": "gt", "params": [threshold]}}],
                     },
                 },
             ],
@@ -213,9 +213,6 @@ impl Alert {
             "execErrState": on_error,
             "isPaused": false,
         });
-        if let Some(data) = rule["data"].as_array_mut().filter(|_| self.has_sentence()) {
-            data.extend(sentence::expressions());
-        }
         if let Some(time) = &self.keep_firing_for {
             rule["keepFiringFor"] = time.as_str().into();
         }
@@ -251,7 +248,7 @@ mod tests {
             expressions.filter(|expression| expression.contains("heartprobe_incident")).collect();
         assert_eq!(of_incidents.len(), 18);
         for alert in file.groups[0].alerts() {
-            let quotes = alert.annotations["summary"].contains(END_OF_QUOTE);
+            let quotes = alert.annotations["summary"].contains("heartprobe_incident_text");
             assert_eq!(quotes, of_incidents.contains(&&alert.expr), "{}", alert.name);
         }
         for expression in of_incidents {
@@ -272,67 +269,14 @@ mod tests {
     }
 
     #[test]
-    fn grafana_gets_the_whole_fallback_without_queries() {
+    fn each_rule_has_one_query_and_one_threshold() {
         for rule in shipped() {
-            let summary = rule["annotations"]["summary"].as_str().unwrap();
-            let count = |word| summary.matches(word).count();
-            assert!(!summary.is_empty() && count("| query") == 0, "{rule}");
-            assert_eq!(count("{{ if ") + count("{{ with "), count("{{ end "), "{summary}");
-        }
-    }
-
-    #[test]
-    fn condition_depends_only_on_the_one_query() {
-        for rule in shipped() {
-            let data = rule["data"].as_array().unwrap();
-            let queries = data.iter().filter(|one| one["datasourceUid"] != "__expr__");
-            let queries: Vec<_> = queries.map(|one| &one["refId"]).collect();
-            assert_eq!(queries, ["query"], "{rule}");
-            let condition = data.iter().find(|one| one["refId"] == rule["condition"]);
-            assert_eq!(condition.unwrap()["model"]["expression"], "query", "{rule}");
-        }
-    }
-
-    #[test]
-    fn templates_and_expressions_name_only_what_their_rule_defines() {
-        let name = |text: &str| -> String {
-            let rest = text.chars();
-            rest.take_while(char::is_ascii_alphanumeric).collect()
-        };
-        for rule in shipped() {
-            let data = rule["data"].as_array().unwrap();
-            let templates = rule["annotations"].to_string();
-            let mut named: Vec<_> = templates.split(".Values.").skip(1).map(name).collect();
-            for model in data.iter().map(|one| &one["model"]) {
-                match model["expression"].as_str() {
-                    Some(math) if model["type"] == "math" => {
-                        named.extend(math.split('$').skip(1).map(name));
-                    }
-                    input => named.extend(input.map(str::to_owned)),
-                }
-            }
-            for name in &named {
-                assert!(data.iter().any(|one| one["refId"] == **name), "{name}: {rule}");
-            }
-        }
-    }
-
-    /// No test runs Grafana. Check any change of these models against its source.
-    #[test]
-    fn summary_reads_the_copies_that_the_expressions_leave() {
-        let expected = [
-            json!({"refId": "copies", "type": "math", "expression": "1 / ($query < 0)"}),
-            json!({
-                "refId": "sentence", "type": "reduce", "expression": "copies",
-                "reducer": "last", "settings": {"mode": "dropNN"},
-            }),
-        ];
-        let rules = shipped();
-        for title in ABOUT_CHECKS {
-            let rule = rules.iter().find(|rule| rule["title"] == title).unwrap();
-            assert_eq!([2, 3].map(|at| rule["data"][at]["model"].clone()), expected);
-            let summary = rule["annotations"]["summary"].as_str().unwrap();
-            assert!(summary.starts_with("{{ with .Values.sentence.Labels.text }}"), "{summary}");
+            let [query, threshold] = &rule["data"].as_array().unwrap()[..] else {
+                panic!("{rule}");
+            };
+            assert_eq!(threshold["refId"], rule["condition"], "{rule}");
+            assert_eq!(threshold["model"]["expression"], query["refId"], "{rule}");
+            assert!(!rule["annotations"].to_string().contains("| query"), "{rule}");
         }
     }
 
@@ -352,8 +296,7 @@ mod tests {
         let of_incidents = rules.iter().map(query).filter(|query| query.contains("affected{"));
         for selector in of_incidents.flat_map(|query| query.split("heartprobe_").skip(1)) {
             let name = selector.split(['{', '[', ' ', ')']).next().unwrap();
-            let range = if selector.starts_with("incident_text)") { " " } else { "[1d]" };
-            assert!(absent.contains(&format!("{name}{range}")), "{name}");
+            assert!(absent.contains(&format!("{name}[1d]")), "{name}");
         }
     }
 

@@ -4,6 +4,7 @@
 mod clock;
 mod contract;
 mod excuses;
+mod grafana;
 mod groups;
 mod sentences;
 mod sites;
