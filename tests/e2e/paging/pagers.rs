@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::{incidents::printed, silence::Pager};
 
-const WITHIN: Duration = Duration::from_secs(60);
+const WITHIN: Duration = Duration::from_mins(1);
 
 const FLEET: &str = "\
 defaults: {probe: icmp, interval: 250ms, timeout: 200ms, late_after: 150ms}

@@ -126,7 +126,7 @@ impl ActionRule {
         !self.dry_run && self.is_pager()
     }
 
-    /// Returns whether the rule must wait. An operator who holds the restarts still wants the pages.
+    /// Returns whether the rule must wait. Whoever holds the restarts still wants the pages.
     pub(crate) fn is_stopped_by(&self, is_held: bool) -> bool {
         is_held && !self.is_pager()
     }

@@ -481,7 +481,7 @@ impl RuleRunner {
         }
         if failure.is_none() {
             self.forget_lost();
-            // Other commands must keep their backoff: one host's restart says nothing about another's.
+            // Other commands keep their backoff: one host's restart says nothing about another's.
             if self.rule.is_pager() || self.rule.action.webhook().is_some() {
                 self.orders.wake(now);
             }
