@@ -154,3 +154,31 @@ fn new_leader_counts_repeat_from_the_last_run() {
     // The times are rounded down to seconds.
     assert!(runs[2] + 1 >= runs[1] + REPEAT, "{runs:?}");
 }
+
+#[test]
+fn script_of_the_manual_acts_on_a_dead_host_in_a_cluster() {
+    require_root!();
+    let page = include_str!("../../../docs/reference/actions.md");
+    let case = &page[page.find("case $HEARTPROBE_CAUSE_KIND").unwrap()..];
+    let (case, _) = case.split_once("esac").unwrap();
+    let files = folder();
+    let [script, told] = ["script", "told"].map(|name| files.path().join(name));
+    let mut text = format!("{case}esac >>{}\n", told.display());
+    for program in ["restart-service", "power-cycle", "logger"] {
+        text = text.replace(program, &format!("echo {program}"));
+    }
+    std::fs::write(&script, text).unwrap();
+
+    let cluster = Cluster::new(3);
+    let [host, _alive] = cluster.start_hosts();
+    let rule =
+        format!("{{name: act, states: [dead], command: {{start: [sh, {}]}}}}", script.display());
+    let rest = format!("{}actions: [{rule}]\n", fleet(&[HOST, ALIVE]));
+    let monitors = [0, 1, 2].map(|number| {
+        cluster.start_by(heartprobe(), number, &configure(number, &cluster.addresses(), &rest))
+    });
+    until_all_up(&monitors);
+    host.now(silent());
+    let read = || std::fs::read_to_string(&told).ok().filter(|text| text.ends_with('\n'));
+    assert_eq!(poll(WITHIN, read), Some(format!("power-cycle test {HOST}\n")));
+}
