@@ -11,5 +11,6 @@ mod notifications;
 mod pagers;
 mod service_guide;
 pub mod silence;
+mod silent_groups;
 mod watchdog;
 mod webhooks;

@@ -9,6 +9,7 @@
 //! | [`coverage`] | Which hosts does the rule select? |
 //! | [`announcements`] | Which verdict does the rule see, given its services and any announced restart? |
 //! | [`observation`], [`parent_returns`] | How fresh is a verdict, and what has just changed? |
+//! | [`silence`] | Is the whole group silent, so that the monitor may be blind? |
 //! | [`awaited`] | Which services must be heard before a host has recovered? |
 //! | [`drain`], [`standing`] | Which hosts are out of a load balancer? |
 //! | [`selection`] | Which hosts get a command or a webhook? |
@@ -30,4 +31,5 @@ pub mod observation;
 pub mod parent_returns;
 pub mod permission;
 pub mod selection;
+pub mod silence;
 pub mod standing;

@@ -64,7 +64,7 @@ impl ActionMetrics {
             ),
             failing_open: gauges(
                 "heartprobe_action_failing_open",
-                "Targets that a rule leaves in service because no host of their group is up.",
+                "Targets that a rule skips because no host of their group is up.",
                 &["rule"],
             ),
             suspended: gauges(

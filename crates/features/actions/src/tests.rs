@@ -6,6 +6,7 @@ mod named_services;
 pub mod pool;
 mod recorded;
 mod serving;
+mod silent_groups;
 mod small_groups;
 
 use std::{
@@ -78,6 +79,7 @@ impl Actor {
     fn poll(&mut self, now: Moment) {
         let overview = self.live.overview();
         self.observation.follow(&overview.fleet, now);
+        self.observation.silence.follow(&overview, now);
         self.runner.poll(&overview, &Origins::new(), &self.observation, now);
     }
 
@@ -143,7 +145,9 @@ fn changed_rule_applies_although_no_verdict_changes() {
     let rule = restart_rule();
     let mut actor = Actor::new(&rule, Vec::new());
     actor.runner.leads = true;
-    actor.observe([Some(State::Dead); HOSTS], 0);
+    let mut verdicts = [Some(State::Dead); HOSTS];
+    verdicts[HOSTS - 1] = Some(State::Up);
+    actor.observe(verdicts, 0);
     let mut now = Moment(WAIT * MS);
     for (at_most, group, expected) in [(25, "web", 1), (75, "web", 3), (75, "db", 0)] {
         let mut changed = ActionRule::clone(&rule);
@@ -185,6 +189,7 @@ fn flapping_hosts_keep_their_places_when_an_outage_ends() {
     let mut actor = Actor::new(&rule, Vec::new());
     actor.runner.leads = true;
     let mut verdicts = [Some(State::Dead); HOSTS];
+    verdicts[HOSTS - 1] = Some(State::Up);
     let mut active = |verdicts, now| {
         actor.observe(verdicts, now);
         actor.poll(Moment(now * MS));

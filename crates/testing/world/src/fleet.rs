@@ -16,6 +16,7 @@ pub const SPARE: &str = "spare";
 pub const SUFFIX: &str = "-new";
 /// The services of each host of the group `db`.
 pub const SERVICES: [&str; 4] = ["agent", "postgres", "shipper", "exporter"];
+pub const AGENT: usize = 0;
 pub const POSTGRES: usize = 1;
 pub const SHIPPER: usize = 2;
 pub const EXPORTER: usize = 3;

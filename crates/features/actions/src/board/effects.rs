@@ -1,7 +1,7 @@
 //! The rules in effect for a host: "drained since 12:51", "rule restart held back by `at_most`".
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeSet, HashMap},
     sync::{Arc, OnceLock},
 };
 
@@ -29,7 +29,7 @@ pub enum RuleLimit {
     AtMost,
     /// The rule has started as often within a minute as it may.
     PerMinute,
-    /// No host of the group is up, so its failed hosts stay in service.
+    /// No host of the group is up, so its failed hosts stay in service and get no command.
     NoneUp,
 }
 
@@ -54,6 +54,8 @@ pub struct RuleEffects {
     subjects: Vec<(Subject, Option<RuleLimit>)>,
     /// The positions in `subjects`. Readers build it, so that it delays no action.
     by_target: OnceLock<HashMap<TargetId, Vec<usize>>>,
+    /// The groups in which [`RuleLimit::NoneUp`] holds the rule back. Readers build this too.
+    silent_groups: OnceLock<BTreeSet<Arc<str>>>,
     /// The number of each active subject's host, with the subject's position.
     drained: FleetCache<Vec<(TargetIndex, usize)>>,
 }
@@ -65,7 +67,14 @@ impl RuleEffects {
         method: ActionMethod,
         subjects: Vec<(Subject, Option<RuleLimit>)>,
     ) -> Self {
-        Self { rule, method, subjects, by_target: OnceLock::new(), drained: FleetCache::default() }
+        Self {
+            rule,
+            method,
+            subjects,
+            by_target: OnceLock::new(),
+            silent_groups: OnceLock::new(),
+            drained: FleetCache::default(),
+        }
     }
 
     /// Returns the effects while the rule is suspended, and so no limit applies.
@@ -86,6 +95,16 @@ impl RuleEffects {
         });
         let positions = by_target.get(target).into_iter().flatten();
         positions.map(|&position| &self.subjects[position])
+    }
+
+    fn silent_groups(&self) -> &BTreeSet<Arc<str>> {
+        self.silent_groups.get_or_init(|| {
+            let spared =
+                self.subjects.iter().filter(|(_, limit)| *limit == Some(RuleLimit::NoneUp));
+            let mut groups = BTreeSet::new();
+            groups.extend(spared.map(|(subject, _)| subject.target().group.clone()));
+            groups
+        })
     }
 
     fn is_about(&self, subject: &Subject, record: &ActionRecord) -> bool {
@@ -194,6 +213,17 @@ impl ActionBoard {
             let mut entries = rule.of_target(&record.target);
             entries.find(|(subject, _)| rule.is_about(subject, record))?.1
         })
+    }
+
+    /// Says of each command or webhook that it waits, if one of these groups is silent as a whole.
+    pub(super) fn waiting_rules(&self, groups: &BTreeSet<String>) -> Vec<String> {
+        let rules = self.effects.load();
+        let rules = rules.iter().filter(|rule| rule.method != ActionMethod::Drain);
+        let texts = rules.filter_map(|rule| {
+            let group = rule.silent_groups().iter().find(|group| groups.contains(&***group))?;
+            Some(format!("no host of group {group} is up, so rule {} was held back", rule.rule))
+        });
+        texts.collect()
     }
 
     /// Returns the wanted hosts of a fleet that any rule has drained, in the order of their numbers.

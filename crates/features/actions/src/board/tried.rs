@@ -72,6 +72,10 @@ impl ActionBoard {
         });
         let returns = ended.into_iter().chain(drains.failed_returns(has_several_hosts(incident)));
         let mut parts: Vec<_> = parts.chain(returns.map(|(time, text)| (time, 1, text))).collect();
+        if is_open {
+            let waiting = self.waiting_rules(&incident.groups).into_iter();
+            parts.extend(waiting.map(|text| (incident.headline.since, 1, text)));
+        }
         parts.sort_by_key(|&(last, ..)| last);
         let &(last, runs, _) = parts.last()?;
         let texts: Vec<_> = parts.into_iter().map(|(.., text)| text).collect();

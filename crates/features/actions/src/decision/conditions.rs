@@ -2,7 +2,8 @@
 //! over, so three rules say when it runs:
 //!
 //! 1. **A command on verdicts starts only on settled evidence** ([`ActionRule::has_evidence`]). So
-//!    does a webhook on verdicts, which may restart a host too. Load balancers do not wait.
+//!    does a webhook on verdicts, which may restart a host too. Load balancers do not wait. The
+//!    silence of a whole group is no evidence ([`ActionRule::spares_silent_groups`]).
 //! 2. **A command with `groups` or `labels` follows its hosts**, and not an incident's id
 //!    ([`ActionRule::follows_hosts`], [`ActionRule::is_same_failure`]).
 //! 3. **A command without these keys is a pager**, and gets every incident of its severities
@@ -72,10 +73,24 @@ impl ActionRule {
             || self.repeat.is_some_and(|repeat| repeat <= FLAPPING_WAIT)
     }
 
+    /// Returns whether it starts no action on a failure while the host's whole group is silent.
+    /// Load balancers have their own rule for that.
+    pub(crate) fn spares_silent_groups(&self) -> bool {
+        self.trigger == Trigger::Verdicts
+            && !self.action.policy().steers
+            && self.limits.at_most < 100
+    }
+
+    /// Returns whether the silence of a whole group could explain a state that the rule acts on.
+    pub(crate) fn doubts(&self, state: State) -> bool {
+        self.spares_silent_groups() && !state.is_up() && self.lists(state)
+    }
+
     /// Returns whether the verdict on a host, or on its service, is reliable enough for a start.
     ///
     /// A switch can answer before it forwards, and the only monitor that reached the host may just
-    /// be restarting. Both make a healthy host look dead for a while.
+    /// be restarting. Both make a healthy host look dead for a while. So does a group that
+    /// returns host by host, and its hosts may have to boot.
     pub(crate) fn has_evidence(
         &self,
         observation: &Observation,
@@ -87,9 +102,15 @@ impl ActionRule {
             let disturbed = observation.last_disturbance(host, service);
             disturbed.is_none_or(|at| now >= at + GRACE)
         };
+        let is_group_back = || {
+            let outage = observation.silence.last_outage(host);
+            !observation.silence.is_silent(host)
+                && outage.is_none_or(|at| now >= at + GRACE.max(self.wait))
+        };
         let is_failure = !state.is_up() && self.lists(state);
         observation.is_enough(host, service, state, now)
             && (!is_failure || self.action.policy().steers || is_settled())
+            && (!self.doubts(state) || is_group_back())
     }
 }
 

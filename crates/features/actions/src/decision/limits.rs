@@ -48,7 +48,7 @@ pub struct RuleDecision {
     pub ended: Vec<Subject>,
     /// How many more it would act on with `at_most: 100%`, by group.
     pub over_at_most: BTreeMap<Arc<str>, usize>,
-    /// The groups among these whose failed hosts stay in service, because no host is up.
+    /// The groups among these whose failed hosts get no action, because no host is up.
     pub none_up: BTreeSet<Arc<str>>,
     /// Whether those hosts are not all zombies.
     pub spares_silent_hosts: bool,

@@ -20,12 +20,14 @@ use heartprobe_verdicts::{
 };
 use probe_common::index::TargetIndex;
 
+use super::silence::GroupSilence;
+
 /// The maximum delay until rules see a verdict.
-const MARGIN: Duration = Duration::from_secs(1);
+pub(super) const MARGIN: Duration = Duration::from_secs(1);
 
 /// The longest time that a rule waits for a beat after a gap. A daily backup is unlikely to have beaten during the gap, and the
 /// news of its death must not wait for a day.
-const MAX_BEAT: Duration = Duration::from_mins(1);
+pub(super) const MAX_BEAT: Duration = Duration::from_mins(1);
 
 /// Since when the monitor has observed the targets of its newest fleet.
 #[derive(Debug, Default)]
@@ -44,6 +46,7 @@ pub struct Observation {
     lost_votes: Arc<LostVotes>,
     /// By class, when an ancestor last returned.
     returns: Arc<[Option<Moment>]>,
+    pub silence: GroupSilence,
 }
 
 /// A dead host stays dead while its link is down, but its count of missed pings stands still.

@@ -8,12 +8,26 @@ use super::{Director, RULE_INTERVAL};
 use crate::Trigger;
 
 impl Director {
-    /// Shows the observations the fleet and the returns of its parents, also while actions are held.
+    /// Shows the observations the fleet, the returns of its parents and its silent groups, also
+    /// while actions are held.
     pub(super) fn follow_parents(&mut self, overview: &Overview<'_>, now: Moment) {
         let returns = self.parent_returns.follow(overview);
         for observation in &mut self.observations {
             observation.follow(&overview.fleet, now);
             observation.set_returns(returns.clone());
+        }
+        self.follow_silence(overview, now);
+    }
+
+    /// Reads the verdicts again whenever the rules may be about to, because a large outage has many.
+    fn follow_silence(&mut self, overview: &Overview<'_>, now: Moment) {
+        let (sequence, evaluated) = self.last_poll;
+        let is_due = sequence != self.options.live.whole_events().sequence()
+            || now >= evaluated + RULE_INTERVAL;
+        if is_due && self.runners.iter().any(|runner| runner.rule.spares_silent_groups()) {
+            let [steering, notifying] = &mut self.observations;
+            steering.silence.follow(overview, now);
+            notifying.silence.clone_from(&steering.silence);
         }
     }
 

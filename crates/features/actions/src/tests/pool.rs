@@ -103,7 +103,7 @@ impl Pool {
         Self::of(fleet("web", size, Probe::Heartprobe), rule)
     }
 
-    fn of(fleet: Fleet, rule: ActionRule) -> Self {
+    pub fn of(fleet: Fleet, rule: ActionRule) -> Self {
         let mut actor = Actor::new(&rule.into(), Vec::new());
         actor.runner.leads = true;
         actor.live = Live::new(Table::in_memory(4 * ROOM).unwrap().into(), 2 * ROOM as usize, 1);

@@ -1,5 +1,8 @@
 //! The restarter gets the hosts that are dead and no others, each outage once, within its limit.
 
+mod silent_groups;
+
+use self::silent_groups::may_be_silent;
 use super::{
     DELIVERY, DETECTION, MINUTE, Promise, Violation,
     settling::unsettled,
@@ -18,7 +21,7 @@ const REST: Seconds = 5 * MINUTE;
 const AT_MOST_PERCENT: u32 = 30;
 
 pub fn check(truth: &Truth<'_>, messages: &[Message]) -> Vec<Violation> {
-    let mut found = Vec::new();
+    let mut found = silent_groups::check(truth, messages);
     for &group in &*IN_GROUP {
         let orders = messages.iter().filter(|message| message.body.incident.is_none());
         let orders = orders.map(|message| (with_label("target", &message.body.target), message));
@@ -111,7 +114,7 @@ fn check_limit(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> Opt
     None
 }
 
-/// A dead host is restarted while `at_most` leaves a place for it.
+/// A dead host is restarted while `at_most` leaves a place for it, and its group answers.
 fn check_coverage(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> Option<Violation> {
     let mut orders = orders.iter().peekable();
     let mut held = 0;
@@ -130,7 +133,8 @@ fn check_coverage(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> 
             });
         let exempt = facts.in_any_window & truth.ever(before(now, DETECTION), Facts::maybe_unwell);
         let has_place = taken.count_ones() < limit(listed & !exempt);
-        owed.push(if has_place { listed & dead & !held } else { 0 });
+        let may_act = has_place && !may_be_silent(truth, group, now);
+        owed.push(if may_act { listed & dead & !held } else { 0 });
         // A rule waits for fresh pings after any gap, and after the recovery of another host.
         let recent = owed.iter().rev().take((2 * DETECTION + DELIVERY + 1) as usize);
         if let Some(host) = members(recent.fold(group, |all, hosts| all & hosts)).next() {

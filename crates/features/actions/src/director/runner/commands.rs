@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     Action, Orders, ReportedState,
+    board::effects::RuleLimit,
     decision::{
         announcements::RuleVerdicts,
         awaited::AwaitedServices,
@@ -25,6 +26,8 @@ struct Inputs {
     wait: Option<u64>,
     /// Each with whether the window of a parent covers it.
     matches: Vec<(RuleReading, bool)>,
+    /// Those of them that get no action because their whole group is silent.
+    spared: Vec<SubjectIndex>,
     lingering: Candidates,
 }
 
@@ -57,11 +60,18 @@ impl CommandWatch {
         let matches = readings.filter(|reading| reading.reason.is_some());
         let matches = matches.map(|reading| (reading, parents.cover(overview, reading.host)));
         let matches: Vec<_> = matches.collect();
+        let spared = matches.iter().filter(|(reading, is_covered)| {
+            view.is_spared(reading) && !rule.waits(reading.in_window || *is_covered)
+        });
+        let spared: Vec<_> = spared.map(|(reading, _)| reading.index).collect();
         let is_current = |last: &Inputs| {
             let is_same = |(subject, last): &(_, _)| {
                 lingering(view, subject, self.awaited.get(subject)).as_ref() == Some(last)
             };
-            last.wait == wait && last.matches == matches && last.lingering.iter().all(is_same)
+            last.wait == wait
+                && last.matches == matches
+                && last.spared == spared
+                && last.lingering.iter().all(is_same)
         };
         let is_settled = self.selection.is_settled(now) && self.absences.is_empty();
         if is_settled && self.inputs.as_ref().is_some_and(is_current) {
@@ -87,7 +97,6 @@ impl CommandWatch {
         });
         let lingering: Candidates = lingering.collect();
         candidates.extend_from_slice(&lingering);
-        self.inputs = Some(Inputs { wait, matches, lingering });
 
         let selection = &mut self.selection;
         let groups = &view.coverage.groups;
@@ -100,13 +109,24 @@ impl CommandWatch {
             !rule.outlasts_flapping()
                 && overview.find(subject).is_some_and(|known| known.is_flapping)
         });
-        if let Some(wait) = wait {
-            return Some(selection.decide(rule.limits, wait, groups, &candidates, now));
+        let mut decision = if let Some(wait) = wait {
+            selection.decide(rule.limits, wait, groups, &candidates, now)
+        } else {
+            let mut leader = selection.clone();
+            let wait = nanos(rule.wait);
+            selection.watch(wait, groups, &candidates, now);
+            leader.decide(rule.limits, wait, groups, &candidates, now)
+        };
+        let subjects = spared.iter().filter_map(|index| index.subject(&overview.fleet));
+        for subject in subjects.filter(|subject| !selection.active().contains(subject)) {
+            // The rule would not act on a group's only member in any case.
+            let group = groups.get(&subject.target().group);
+            let is_alone = group.is_some_and(|group| group.members == 1);
+            decision
+                .hold_back(&subject, if is_alone { RuleLimit::AtMost } else { RuleLimit::NoneUp });
         }
-        let mut leader = selection.clone();
-        let wait = nanos(rule.wait);
-        selection.watch(wait, groups, &candidates, now);
-        Some(leader.decide(rule.limits, wait, groups, &candidates, now))
+        self.inputs = Some(Inputs { wait, matches, spared, lingering });
+        Some(decision)
     }
 }
 

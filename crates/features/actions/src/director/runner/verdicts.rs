@@ -273,8 +273,8 @@ fn warn_of_limit(
             );
         } else if is_none_up {
             tracing::error!(rule = %name, %group,
-                "action {name}: no host of group {group} is up, so its {} stay in service",
-                decision.spared()
+                "action {name}: no host of group {group} is up, so {}",
+                none_up_effect(rule, decision, "its ")
             );
         } else {
             tracing::error!(rule = %name, %group,
@@ -285,6 +285,15 @@ fn warn_of_limit(
     }
     for group in before.keys() {
         tracing::info!(rule = %name, %group, "action {name}: group {group} is within at_most {at_most}% again");
+    }
+}
+
+/// Says what a rule does about a group in which no host is up.
+fn none_up_effect(rule: &ActionRule, decision: &RuleDecision, determiner: &str) -> String {
+    if rule.action.policy().steers {
+        format!("{determiner}{} stay in service", decision.spared())
+    } else {
+        "the rule waits, because the fault may be in the monitor or the network".to_owned()
     }
 }
 
@@ -308,7 +317,7 @@ fn limit_notes(rule: &ActionRule, decision: &RuleDecision, fleet: &Fleet) -> Vec
     };
     let mut notes = Vec::new();
     let at_most = format!("its limit at_most of {}% is reached", limits.at_most);
-    let none_up = format!("no {noun} there is up, so {} stay in service", decision.spared());
+    let none_up = format!("no {noun} there is up, so {}", none_up_effect(rule, decision, ""));
     for (is_none_up, reason) in [(false, at_most), (true, none_up)] {
         let groups = decision.over_at_most.iter();
         let groups = groups.filter(|(group, _)| decision.none_up.contains(*group) == is_none_up);

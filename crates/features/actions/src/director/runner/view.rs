@@ -160,6 +160,9 @@ impl<'a> RuleView<'a> {
         let subject = (host, service);
         let reason = rule.reason(state, is_lossy, in_window);
         let is_critical = announced.state() == State::Critical && rule.lists(State::Critical);
+        let silence = &self.observation.silence;
+        let may_be_first =
+            rule.doubts(state) && silence.may_be_first(host, service, verdict, verdicts.now);
         Some(RuleReading {
             index,
             host,
@@ -168,8 +171,15 @@ impl<'a> RuleView<'a> {
             in_window,
             reason,
             has_evidence: reason.is_some()
+                && !may_be_first
                 && rule.has_evidence(self.observation, subject, state, verdicts.now),
         })
+    }
+
+    /// Returns whether a subject matches, but the rule waits because its whole group is silent.
+    pub fn is_spared(&self, reading: &RuleReading) -> bool {
+        self.observation.silence.is_silent(reading.host)
+            && self.verdicts.rule.doubts(reading.verdict.state())
     }
 
     fn is_host_in_window(&self, host: TargetIndex) -> bool {

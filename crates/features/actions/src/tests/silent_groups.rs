@@ -1,0 +1,114 @@
+//! The silence of a whole group starts no command.
+
+use State::{Dead, Up, Zombie};
+use heartprobe_fleet::{ExpectedService, Probe, Service};
+use heartprobe_verdicts::session::SessionPolicy;
+
+use super::{pool::*, *};
+
+/// Returns a pool whose only service has this name, and whose classes are changed by `change`.
+fn pool_with(service: &str, rule: ActionRule, change: impl Fn(&mut Class)) -> Pool {
+    let mut fleet = fleet("web", SIZE, Probe::Heartprobe);
+    let policy = SessionPolicy { timeout: 0, interval: 0, critical_after: 2 };
+    for class in fleet.classes.iter_mut().filter(|class| class.group == 0) {
+        class.services = [ExpectedService { name: service.into(), policy }].into();
+        change(class);
+    }
+    let service = |host| Service::new(TargetIndex(host), service.into(), [host.into(), 0], policy);
+    fleet.services = (0..SIZE).map(|host| Some(service(host))).collect();
+    Pool::of(fleet, rule)
+}
+
+fn set_all(pool: &Pool, states: [State; 2]) {
+    (0..SIZE).for_each(|host| pool.set(host, states));
+}
+
+#[test]
+fn dead_group_gets_no_command_unless_the_rule_has_no_limit() {
+    for is_pinged in [true, false] {
+        for (at_most, expected) in [(30, 0), (99, 0), (100, 6)] {
+            let mut rule = command(&[]);
+            rule.limits.at_most = at_most;
+            let mut pool = pool_with("app", rule, |class| class.pinged = is_pinged);
+            set_all(&pool, [Dead, Dead]);
+            assert_eq!(pool.starts(300).len(), expected, "{at_most}%");
+            let notes = pool.actor.runner.limit_notes().concat();
+            assert_eq!(notes.contains("no host there is up, so the rule waits"), expected == 0);
+        }
+    }
+}
+
+#[test]
+fn silent_agents_start_no_command_but_silent_applications_do() {
+    for (service, expected) in [("agent", 0), ("app", 1)] {
+        let mut pool = pool_with(service, command(&[]), |_| {});
+        set_all(&pool, [Zombie, Dead]);
+        assert_eq!(pool.starts(300).len(), expected, "{service}");
+    }
+}
+
+#[test]
+fn host_that_the_rule_does_not_cover_shows_that_the_monitor_is_not_blind() {
+    let mut rule = command(&[]);
+    rule.scope.targets = vec!["0".into(), "1".into()];
+    let mut pool = Pool::new(rule);
+    (0..5).for_each(|host| pool.set(host, [Dead, Dead]));
+    assert_eq!(pool.starts(2), ["0"]);
+}
+
+#[test]
+fn first_death_waits_until_the_other_hosts_could_have_missed_their_pings() {
+    let confirm = |class: &mut Class| class.confirm_interval = Some(Duration::from_millis(500));
+    for (others_follow, expected) in [(true, &[][..]), (false, &["0"])] {
+        let mut pool = pool_with("app", command(&[]), confirm);
+        let mut starts = Vec::new();
+        // With confirmation, a host is dead before the last one has had its next ping.
+        for host in 0..SIZE {
+            if host == 0 || others_follow {
+                pool.set(host, [Dead, Dead]);
+            }
+            starts.extend(pool.starts(1));
+        }
+        assert_eq!(starts, expected);
+    }
+}
+
+#[test]
+fn slow_host_delays_no_command_while_a_faster_one_answers() {
+    let slow = |class: &mut Class| {
+        if &*class.parents[0].target == "switch-5" {
+            class.interval = Duration::from_mins(1);
+        }
+    };
+    for (dead, delay) in [(1, 0), (5, 110)] {
+        let mut pool = pool_with("app", command(&[]), slow);
+        (0..dead).for_each(|host| pool.set(host, [Dead, Dead]));
+        assert_eq!(pool.starts(delay), NOTHING);
+        assert_eq!(pool.starts(5), ["0"]);
+    }
+}
+
+#[test]
+fn hosts_of_a_returning_group_get_a_minute_or_the_whole_of_for() {
+    for (wait, delay) in [(0, 60), (300, 300)] {
+        let rule = ActionRule { wait: Duration::from_secs(wait), ..command(&[]) };
+        let mut pool = Pool::new(rule);
+        set_all(&pool, [Dead, Dead]);
+        assert_eq!(pool.starts(600), NOTHING);
+        (1..SIZE).for_each(|host| pool.set(host, [Up, Up]));
+        // Discovery may change the fleet at any time.
+        pool.actor.live.fleet.store(fleet("web", SIZE, Probe::Heartprobe).into());
+        assert_eq!(pool.starts(delay - 1), NOTHING);
+        assert_eq!(pool.starts(1), ["0"]);
+    }
+}
+
+#[test]
+fn command_is_not_repeated_while_the_group_is_silent() {
+    let rule = ActionRule { repeat: Some(Duration::from_secs(10)), ..command(&[]) };
+    let mut pool = Pool::new(rule);
+    pool.set(0, [Dead, Dead]);
+    assert_eq!(pool.starts(15), ["0", "0"]);
+    (1..SIZE).for_each(|host| pool.set(host, [Dead, Dead]));
+    assert_eq!(pool.starts(100), NOTHING);
+}
