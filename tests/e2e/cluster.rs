@@ -8,4 +8,5 @@ mod leader;
 mod membership;
 mod one_history;
 mod quorum;
+mod services;
 mod shares;

@@ -2,7 +2,11 @@
 //!
 //! Each has a number here, as in the fleet, and a key, which all monitors know it by.
 
-use std::{collections::HashSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeSet, HashMap, HashSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use heartprobe_fleet::shares::TargetShare;
 use heartprobe_time::Moment;
@@ -22,6 +26,15 @@ use super::{
 
 /// The key of numbers that nobody has.
 pub const NOBODY: u64 = 0;
+
+/// Why this monitor's `dead` on a service counts for less than the heartbeats of the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WeakEvidence {
+    /// The service reported its failure before this run, and may have recovered since.
+    OldFailure,
+    /// No heartbeat has ever arrived here. They may go to other monitors only.
+    NeverHeard,
+}
 
 /// The opinions of this monitor, and the votes of the others.
 #[derive(Debug)]
@@ -53,6 +66,11 @@ pub struct Agreement {
     /// Those that have recovered since the lists last became equal. While lists differ, peers do
     /// not take silence for a recovery, and they may notice a difference before this monitor does.
     recovered: HashSet<u32>,
+    /// The services with [`WeakEvidence::OldFailure`].
+    old_failures: BTreeSet<u32>,
+    /// The services with [`WeakEvidence::NeverHeard`], and whether the cluster holds each dead. It
+    /// then gets a full vote, so that its outage does not end when a monitor leaves.
+    never_heard: HashMap<u32, bool>,
     isolation: Isolation,
     differences: ListDifferences,
     /// What is to be told.
@@ -81,6 +99,8 @@ impl Agreement {
             opinions: ByNumber::default(),
             inherited: HashSet::new(),
             recovered: HashSet::new(),
+            old_failures: BTreeSet::new(),
+            never_heard: HashMap::new(),
             isolation: Isolation::default(),
             differences: ListDifferences::default(),
             news: Vec::new(),
@@ -135,6 +155,8 @@ impl Agreement {
             }
             self.inherited.remove(&number);
             self.recovered.remove(&number);
+            self.old_failures.remove(&number);
+            self.never_heard.remove(&number);
             self.isolation.forget(number);
             if old == NOBODY {
                 self.opinions[number] = HeldState::default();
@@ -179,6 +201,11 @@ impl Agreement {
 
     /// Notes this monitor's new opinion.
     pub fn hold(&mut self, number: u32, held: HeldState) {
+        self.hold_with(number, held, None);
+    }
+
+    /// Notes this monitor's new opinion, which may rest on weak evidence.
+    pub fn hold_with(&mut self, number: u32, held: HeldState, weak: Option<WeakEvidence>) {
         // One that was removed may be probed for a moment yet.
         let Some(key) = self.key(number) else {
             return;
@@ -187,7 +214,18 @@ impl Agreement {
             // It is on the way to where it was.
             return;
         }
-        self.inherited.remove(&number);
+        let was_inherited = self.inherited.remove(&number);
+        let was_agreed = self.never_heard.remove(&number) == Some(true);
+        self.old_failures.remove(&number);
+        match weak {
+            Some(WeakEvidence::OldFailure) => {
+                self.old_failures.insert(number);
+            }
+            Some(WeakEvidence::NeverHeard) => {
+                self.never_heard.insert(number, was_inherited || was_agreed);
+            }
+            None => {}
+        }
         let was_down = matches!(self.opinions[number].state, State::Dead | State::Zombie);
         if was_down && self.share.is_some() {
             self.recovered.insert(number);
@@ -200,9 +238,37 @@ impl Agreement {
     pub fn restore(&mut self, number: u32, held: HeldState) {
         if let Some(key) = self.key(number) {
             self.inherited.insert(number);
+            if held.has_failed() {
+                self.old_failures.insert(number);
+            }
             self.opinions[number] = held;
             self.vote(key);
         }
+    }
+
+    /// Notes the cluster's verdict on a service.
+    pub fn follow_verdict(&mut self, number: u32, verdict: State) {
+        if matches!(verdict, State::Up | State::Critical | State::Dead)
+            && let Some(is_agreed) = self.never_heard.get_mut(&number)
+            && *is_agreed != (verdict == State::Dead)
+        {
+            *is_agreed = verdict == State::Dead;
+            self.vote(self.keys[number]);
+        }
+    }
+
+    /// Returns each old failure with each monitor that has heard a good beat last. The vote hides
+    /// such a failure, so only this monitor can begin to compare the beats.
+    pub fn contested_failures(&self, now: Moment) -> Vec<(u32, usize)> {
+        let mut contested = Vec::new();
+        for &number in &self.old_failures {
+            for (monitor, state) in self.votes_elsewhere(self.keys[number], now) {
+                if matches!(state, State::Up | State::Critical) {
+                    contested.push((number, monitor));
+                }
+            }
+        }
+        contested
     }
 
     /// Returns this monitor's own opinion.
@@ -274,7 +340,15 @@ impl Agreement {
 
     /// Returns this monitor's opinion as it counts for the verdict.
     fn own_vote(&self, number: u32) -> HeldState {
-        if self.isolation.doubts(number) { State::Unknown.into() } else { self.opinions[number] }
+        if self.isolation.doubts(number) {
+            State::Unknown.into()
+        } else if self.never_heard.get(&number) == Some(&false) {
+            HeldState::NEVER_HEARD
+        } else if self.old_failures.contains(&number) {
+            State::Dead.into()
+        } else {
+            self.opinions[number]
+        }
     }
 
     fn review(&mut self, changed: Changed) -> Vec<u32> {
@@ -363,7 +437,7 @@ impl Agreement {
         let own = self.opinions[number];
         if self.share.is_some() && is_undecided(own) {
             let others = self.opinions_elsewhere(key, now).confirmed();
-            if others.verdict(self.rules) == State::Dead {
+            if others.verdict(self.rules) == State::Dead && !others.is_never_heard() {
                 self.inherited.insert(number);
                 self.opinions[number] =
                     HeldState { state: State::Dead, is_alive: others.has_failed() };

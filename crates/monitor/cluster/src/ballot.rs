@@ -6,7 +6,8 @@
 //! byte 1       how many assignments the sender's share has; 0: the sender observes all targets
 //!              of each: how many observe a target, how many members it has, and the identity of each, 8 bytes (big endian)
 //! 9 bytes each the subject's key (big endian), and its state: 0 to 6 as in `heartprobe_target_state`, 7 = not observed; bit 7: it does
-//!              not answer this monitor, but it is alive; of a service: it reported a failure
+//!              not answer this monitor, but it is alive; of a dead service: it reported a failure; of a pending one: it is
+//!              overdue, and this monitor has never heard it
 //! ```
 
 use heartprobe_fleet::shares::Assignment;

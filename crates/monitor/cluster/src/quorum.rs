@@ -49,6 +49,10 @@ pub struct HeldState {
 }
 
 impl HeldState {
+    /// The vote on a service whose session has ended without any heartbeat at this monitor. A
+    /// release that does not know this vote takes it for `pending`, which overrules nobody.
+    pub const NEVER_HEARD: Self = Self { state: State::Pending, is_alive: true };
+
     /// Returns whether it is a service that reported its failure last.
     pub fn has_failed(self) -> bool {
         self.state == State::Dead && self.is_alive
@@ -58,6 +62,39 @@ impl HeldState {
 impl From<State> for HeldState {
     fn from(state: State) -> Self {
         Self { state, is_alive: false }
+    }
+}
+
+/// Corrects the verdict on a host by the votes on its services. A monitor that has never heard a
+/// service votes against its host too, but that counts only if some service is dead.
+pub fn correct_by_services(
+    verdict: (State, Cause),
+    is_pinged: bool,
+    services: impl Iterator<Item = VoteCount>,
+    rules: VotingRules,
+) -> (State, Cause) {
+    let rests_on_services = match verdict {
+        (State::Zombie, Cause::ServiceSilent(_)) => true,
+        (State::Zombie | State::Dead, _) => !is_pinged,
+        _ => false,
+    };
+    if !rests_on_services {
+        return verdict;
+    }
+    let mut never_heard = None;
+    for votes in services {
+        if votes.service_verdict(rules) == State::Dead {
+            return verdict;
+        }
+        if votes.is_never_heard() {
+            never_heard = Some(votes);
+        }
+    }
+    match never_heard {
+        None => verdict,
+        Some(votes) if verdict.0 == State::Dead => (State::Unknown, votes.cause_of_doubt(rules)),
+        Some(_) if is_pinged => (State::Up, Cause::Answers),
+        Some(_) => (State::Up, Cause::Beats),
     }
 }
 
@@ -76,6 +113,10 @@ pub struct VoteCount {
     heard: u8,
     /// How many of the votes for `up` are only the silence of a monitor that may lack the target.
     presumed: u8,
+    /// How many such votes count as `unknown` instead.
+    unconfirmed: u8,
+    /// Of a service: how many of the votes for `dead` are [`HeldState::NEVER_HEARD`].
+    never_heard: u8,
 }
 
 impl VoteCount {
@@ -89,6 +130,11 @@ impl VoteCount {
 
     /// Counts the last opinion of a monitor that is not heard any more.
     pub fn add_last(&mut self, held: HeldState) {
+        if held == HeldState::NEVER_HEARD {
+            self.never_heard += 1;
+            self.states[State::Dead as usize] += 1;
+            return;
+        }
         self.states[held.state as usize] += 1;
         self.alive += u8::from(held.is_alive && !held.has_failed());
         self.witnessed += u8::from(held.is_alive && held.state == State::Critical);
@@ -105,6 +151,7 @@ impl VoteCount {
     pub const fn confirmed(mut self) -> Self {
         self.states[State::Up as usize] -= self.presumed;
         self.states[State::Unknown as usize] += self.presumed;
+        self.unconfirmed += self.presumed;
         self.presumed = 0;
         self
     }
@@ -210,12 +257,26 @@ impl VoteCount {
     /// last. Usually all have heard the same: they tell each other the [newest beat](heartprobe_verdicts::heard_beat). Where nobody can
     /// tell which one that is, most monitors have heard it.
     pub fn has_failed(self) -> bool {
-        let good = self.of(&[State::Up, State::Critical]);
+        // While one monitor gets heartbeats, the failure waits until the others have voted.
+        let awaited = if self.of(&[State::Up]) > 0 { self.unconfirmed } else { 0 };
+        let good = self.of(&[State::Up, State::Critical]) + awaited;
         self.failed > 0 && self.failed >= good
     }
 
+    /// Returns whether a service is silent only at monitors that have never heard it.
+    pub fn is_never_heard(self) -> bool {
+        self.never_heard > 0 && self.never_heard == self.of(&[State::Critical, State::Dead])
+    }
+
+    /// Returns whether the heartbeats of such a service may go to a monitor that cannot say so.
+    fn may_beat_elsewhere(self, rules: VotingRules) -> bool {
+        let have_all_voted = self.heard >= rules.monitors
+            && self.never_heard >= rules.observers.max(self.of(&State::ALL));
+        self.is_never_heard() && !have_all_voted
+    }
+
     /// Returns the verdict of the cluster on a service: beats are signed, so it lives if one monitor receives them, unless
-    /// it [has failed](Self::has_failed). Monitors that have never received any do not count.
+    /// it [has failed](Self::has_failed). Monitors that have never received any call it dead only if all monitors are present.
     pub fn service_verdict(self, rules: VotingRules) -> State {
         let [up, critical, dead, unknown] =
             [State::Up, State::Critical, State::Dead, State::Unknown]
@@ -224,6 +285,8 @@ impl VoteCount {
             State::Dead
         } else if up > 0 {
             State::Up
+        } else if self.may_beat_elsewhere(rules) {
+            State::Unknown
         } else if self.is_alone(rules) || critical + dead <= unknown {
             self.untold()
         } else if critical > 0 {
@@ -237,6 +300,9 @@ impl VoteCount {
     pub fn cause_of_doubt(self, rules: VotingRules) -> Cause {
         if self.is_alone(rules) {
             Cause::TooFewHeard(self.heard, rules.monitors)
+        } else if self.may_beat_elsewhere(rules) {
+            // A monitor that cannot tell is as good as absent.
+            Cause::TooFewHeard(self.heard.min(rules.monitors - 1), rules.monitors)
         } else {
             let judged = self.judged();
             Cause::TooFewJudge(judged, rules.observers.max(judged))

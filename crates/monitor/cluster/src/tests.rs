@@ -296,6 +296,53 @@ fn reported_failure_counts_until_most_monitors_have_heard_a_good_beat() {
     assert_eq!(verdict([failed, None, None]), State::Unknown, "alone");
 }
 
+#[test]
+fn monitors_that_never_heard_a_service_call_it_dead_only_all_together() {
+    let never = Some(HeldState::NEVER_HEARD);
+    let [up, dead, unknown, pending] =
+        [State::Up, State::Dead, State::Unknown, State::Pending].map(|state| Some(state.into()));
+    for (third, verdict) in [
+        (never, State::Dead),
+        (dead, State::Dead),
+        (up, State::Up),
+        (unknown, State::Unknown),
+        (pending, State::Unknown),
+        (None, State::Unknown),
+    ] {
+        assert_eq!(held([never, never, third]).service_verdict(RULES), verdict, "{third:?}");
+    }
+    for third in [None, unknown] {
+        assert_eq!(held([never, dead, third]).service_verdict(RULES), State::Dead);
+    }
+}
+
+#[test]
+fn failure_does_not_win_against_heartbeats_before_all_monitors_have_voted() {
+    let failed = Some(HeldState { state: State::Dead, is_alive: true });
+    let up = Some(State::Up.into());
+    let verdict = |presumed| {
+        let mut votes = held([failed, up, up]);
+        (0..presumed).for_each(|_| votes.presume());
+        votes.counted(State::Up).service_verdict(RULES)
+    };
+    assert_eq!([1, 2].map(verdict), [State::Up, State::Dead]);
+}
+
+#[test]
+fn restored_failure_loses_against_one_monitor_that_gets_heartbeats() {
+    let mut agreement = Agreement::new(&[1, 2, 3], 0, RULES);
+    agreement.set_fleet(vec![7], None, Moment(0));
+    agreement.restore(0, HeldState { state: State::Dead, is_alive: true });
+    assert_eq!(agreement.take_news().unwrap().votes.pop(), Some(vote(7, Some(State::Dead))));
+    agreement.receive(1, Ballot { is_complete: true, ..Ballot::default() }, Moment(1));
+    assert_eq!(agreement.opinions(0, Moment(1)).unwrap().service_verdict(RULES), State::Up);
+    assert_eq!(
+        agreement.contested_failures(Moment(1)),
+        [(0, 1)],
+        "the newest beat is still to decide"
+    );
+}
+
 fn first_of_two_shards() -> Agreement {
     let members = [1, 2].map(|monitor| shares::member(monitor << 8, 1));
     let rules = VotingRules { monitors: 2, observers: 1, ..RULES };
@@ -392,10 +439,14 @@ fn held_state() -> impl Strategy<Value = HeldState> {
     state.prop_map(|(state, is_alive)| HeldState { state, is_alive })
 }
 
+fn vote_on_a_host() -> impl Strategy<Value = HeldState> {
+    held_state().prop_filter("only for services", |&held| held != HeldState::NEVER_HEARD)
+}
+
 proptest! {
     #[test]
     fn verdict_of_any_cluster_follows_the_documented_rules(
-        monitors in prop::collection::vec(prop::option::weighted(0.8, held_state()), 1..10),
+        monitors in prop::collection::vec(prop::option::weighted(0.8, vote_on_a_host()), 1..10),
     ) {
         let all = monitors.len() as u8;
         let rules = VotingRules { monitors: all, observers: all, ..RULES };

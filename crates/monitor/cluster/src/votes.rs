@@ -245,7 +245,7 @@ impl Votes {
             State::Up => false,
             // The veto must already stand when lists begin to differ.
             State::Critical | State::Dead | State::Zombie => true,
-            _ => self.has_other_lists(),
+            _ => *held == HeldState::NEVER_HEARD || self.has_other_lists(),
         })
     }
 

@@ -8,7 +8,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use heartprobe_cluster::{
     Cluster, Membership, PeerMessage,
-    agreement::{Agreement, NOBODY},
+    agreement::{Agreement, NOBODY, WeakEvidence},
     broadcast::Announcement,
     by_number::ByNumber,
     evidence::EvidenceBoard,
@@ -16,7 +16,7 @@ use heartprobe_cluster::{
     lost_votes::LostVotes,
     members::{MemberSet, Members},
     metrics::ClusterMetrics,
-    quorum::{HeldState, VoteCount},
+    quorum::{HeldState, VoteCount, correct_by_services},
     topic::Topic,
     veto::Veto,
     votes::Changed,
@@ -25,9 +25,10 @@ use heartprobe_fleet::{Fleet, Service, Target, shares::TargetShare};
 use heartprobe_live::{leadership::Leadership, snapshot::Live};
 use heartprobe_metrics::MonitorMetrics;
 use heartprobe_os::clock;
+use heartprobe_rows::Observed;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, heard_beat::HeardBeat, verdict::State};
-use probe_common::index::ServiceIndex;
+use probe_common::index::{ServiceIndex, TargetIndex};
 use prometheus::IntGauge;
 use tokio::sync::watch;
 
@@ -63,6 +64,8 @@ pub struct ClusterVerdicts {
     share: watch::Sender<OwnShare>,
     /// The number of the first service.
     first_service: usize,
+    observed: Arc<Observed>,
+    started: Moment,
     /// The causes of this monitor's opinions, if the state does not imply them.
     causes: HashMap<u32, Cause>,
     evidence: Arc<EvidenceBoard>,
@@ -132,6 +135,8 @@ impl ClusterVerdicts {
             agreement,
             // Services have the numbers after those of targets.
             first_service: live.observed.target_states.capacity() as usize,
+            observed: live.observed.clone(),
+            started: clock::monotonic(),
             causes: HashMap::new(),
             evidence,
             vetoes: live.extensions.board(),
@@ -271,13 +276,24 @@ impl ClusterVerdicts {
         let held = self.held(number, state, &cause);
         match recovery_time {
             Some(time) => self.agreement.hold_pinged(number, held, time, clock::monotonic()),
-            None => self.agreement.hold(number, held),
+            None => self.agreement.hold_with(number, held, self.weak_evidence(number, held)),
         }
         match state {
             State::Pending | State::Up => self.causes.remove(&number),
             _ => self.causes.insert(number, cause),
         };
         self.share_name(number);
+    }
+
+    fn weak_evidence(&self, number: u32, held: HeldState) -> Option<WeakEvidence> {
+        let service = ServiceIndex(number.checked_sub(self.first_service as u32)?);
+        let sessions = &self.observed.sessions;
+        if held.has_failed() {
+            let beat = sessions.row(self.observed.table.rows(), service).newest_beat();
+            return (Moment(beat.at) < self.started).then_some(WeakEvidence::OldFailure);
+        }
+        let is_never_heard = held.state == State::Dead && !sessions.is_heard(service);
+        is_never_heard.then_some(WeakEvidence::NeverHeard)
     }
 
     /// Has this monitor begin with an opinion of its last run.
@@ -332,6 +348,9 @@ impl ClusterVerdicts {
         if now >= self.next_comparison {
             self.next_comparison = now + COMPARE_INTERVAL;
             is_resharded |= self.agreement.compare_lists(&members, now);
+            for (number, peer) in self.agreement.contested_failures(now) {
+                self.compare_beats(peer, &[number]);
+            }
         }
         if is_resharded {
             let share = self.agreement.wanted_share().cloned();
@@ -387,6 +406,9 @@ impl ClusterVerdicts {
         let own_cause = || self.causes.get(&number).cloned();
         let is_service = number as usize >= self.first_service;
         let (state, cause) = self.conclude(opinions, is_service, before, own, own_cause);
+        if is_service {
+            self.agreement.follow_verdict(number, state);
+        }
         if let Some(key) = self.agreement.key(number) {
             // A vote that this monitor has only inherited must not take the place of a lost one.
             let others =
@@ -397,6 +419,25 @@ impl ClusterVerdicts {
             }
         }
         (state, cause, !is_service && opinions.differ())
+    }
+
+    /// Returns the verdict on a host of any shard, after [`correct_by_services`].
+    pub fn correct_by_services(
+        &mut self,
+        verdict: (State, Cause),
+        fleet: &Fleet,
+        host: TargetIndex,
+        now: Moment,
+    ) -> (State, Cause) {
+        let agreement = &mut self.agreement;
+        let rules = agreement.rules();
+        let keys = fleet.services_of(host).filter_map(|(_, service)| fleet.service_key(service));
+        let services = keys.filter_map(|key| match agreement.find(key) {
+            Some(number) => agreement.opinions(number, now),
+            None => Some(agreement.opinions_elsewhere(key, now)),
+        });
+        let is_pinged = fleet.target(host).is_some_and(|host| fleet.class_of(host).pinged);
+        correct_by_services(verdict, is_pinged, services.map(VoteCount::confirmed), rules)
     }
 
     /// Lists or unlists the veto on a host whose verdict was `before`.

@@ -188,7 +188,11 @@ impl Publisher {
         now: Moment,
     ) -> Option<(State, Cause, bool)> {
         let row = number.row(&self.live);
-        let (mut state, mut cause, is_disputed) = self.cluster.as_mut()?.verdict(row, before, now);
+        let cluster = self.cluster.as_mut()?;
+        let (mut state, mut cause, is_disputed) = cluster.verdict(row, before, now);
+        if let TargetOrService::Target(host) = number {
+            (state, cause) = cluster.correct_by_services((state, cause), &self.fleet, host, now);
+        }
         match number {
             TargetOrService::Target(target) if state.is_up() || state == State::Zombie => {
                 if let Some(dead) = self.cause_of_zombie(target, now)

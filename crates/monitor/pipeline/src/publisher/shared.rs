@@ -207,13 +207,17 @@ impl Publisher {
         key: u64,
         now: Moment,
     ) -> Option<(Verdict, Verdict)> {
-        let cluster = self.cluster.as_ref()?;
+        let cluster = self.cluster.as_mut()?;
         let before = number.shared_verdict(judged)?;
         let verdict = if let Some(row) = cluster.find(key) {
             self.verdict(TargetOrService::of_row(row, &self.live))
         } else {
             let is_service = matches!(number, TargetOrService::Service(_));
-            let (state, cause) = cluster.verdict_elsewhere(key, is_service, before.state(), now);
+            let mut verdict = cluster.verdict_elsewhere(key, is_service, before.state(), now);
+            if let TargetOrService::Target(host) = number {
+                verdict = cluster.correct_by_services(verdict, &judged.fleet, host, now);
+            }
+            let (state, cause) = verdict;
             let unconfirmed = &mut self.shared.unconfirmed;
             if state == State::Up
                 && !before.state().is_up()

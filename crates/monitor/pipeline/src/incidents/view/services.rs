@@ -220,11 +220,14 @@ impl LiveView<'_> {
             && self.live.extensions.board::<Faults>().has_namesakes(clock::monotonic())
     }
 
-    /// Returns the verdict on a service whose heartbeats the monitor loses to a flood or a dead link.
+    /// Returns the verdict on a service whose heartbeats are lost to a flood or a dead link, or go
+    /// to a monitor that is away.
     pub(super) fn hidden_service(&self, host: TargetIndex) -> Option<Verdict> {
-        let mut verdicts = self.services(host).map(|(verdict, _)| verdict);
-        verdicts
-            .find(|verdict| verdict.state() == State::Unknown)
-            .filter(|_| self.unwatched.is_unfit() || self.has_lost_only_beats(host))
+        self.services(host).map(|(verdict, _)| verdict).find(|verdict| {
+            verdict.state() == State::Unknown
+                && (matches!(verdict.bare_cause(), Cause::TooFewHeard(..))
+                    || self.unwatched.is_unfit()
+                    || self.has_lost_only_beats(host))
+        })
     }
 }
