@@ -74,7 +74,8 @@ fn path_of_a_list_is_shown_only_by_check_config() {
     let config = format!("groups: [{{name: test, http_sd_configs: [{{url: '{url}'}}]}}]");
     let files = folder();
     let file = files.path().join("heartprobe.yml");
-    let daemon = Daemon::run_in(files, &net.monitor, &config);
+    let daemon = Daemon::run_unready(files, &net.monitor, &config);
+    daemon.until_logged("probing 0 targets");
     let name = "http://127.0.0.1:9080/redacted-ff1e356c";
     poll(NOTICED, || error(&daemon, name)).expect("an error");
     let answers = ["monitor", "summary", "incidents"].map(|path| daemon.json(path).to_string());
