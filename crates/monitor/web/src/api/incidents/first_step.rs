@@ -69,8 +69,8 @@ pub(super) fn choose(
         }
         (IncidentKind::Flapping, _) => "Look for reboots, a loose cable or a duplicate address.",
         (IncidentKind::Slow, _) => {
-            "Check for congestion, a changed route, and high CPU or memory load. If the hosts are slow only \
-             because they are far away, increase the setting late_after."
+            "Check for congestion, a changed route, and high CPU or memory load. If a longer route \
+             has come to stay, set late_after above the new round-trip time."
         }
         (IncidentKind::Disputed, _) => {
             "The hosts are alive. Check the routes and firewalls between them and the monitors."
