@@ -20,4 +20,5 @@ mod services;
 mod spreading;
 mod stages;
 mod steady_loss;
+mod summary_label;
 mod world;
