@@ -2,7 +2,7 @@
 //!
 //! A [`Summary`] has only fractions, and its downtime includes hosts whose services failed. A
 //! carrier asks for numbers of pings, and only about the network. These records have files of their
-//! own, which releases up to 0.8.0 neither read nor write.
+//! own.
 
 use crate::{
     Summary,

@@ -1,5 +1,5 @@
 //! The evidence behind a monitor's votes, which a ballot has no room for. Monitors send it only for
-//! the few hosts where it matters. Releases up to 0.5.0 send none, and ignore it.
+//! the few hosts where it matters.
 //!
 //! It cannot be a new kind of vote, because older monitors would read that as `unknown`.
 

@@ -1,5 +1,4 @@
-//! The state of hosts that were failing when they left the fleet, or when the last run ended. It is
-//! saved in the form that release 0.4.0 reads.
+//! The state of hosts that were failing when they left the fleet, or when the last run ended.
 
 use std::collections::BTreeMap;
 

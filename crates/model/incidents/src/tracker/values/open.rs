@@ -12,8 +12,7 @@ use crate::{Headline, Incident, tracker::compat};
 /// How many references it keeps.
 pub const REFERENCES: usize = 10;
 
-/// The group in the scope of a page for several groups. With a scope that has hosts, such as
-/// `fleet`, release 0.5.0 would take dead hosts for members, and end the page when they recover.
+/// The group in the scope of a page for several groups. Such a page has no hosts as members.
 pub const SEVERAL_GROUPS: &str = "*";
 
 /// Growth pages again once it reaches both this factor and the following number of new members.
