@@ -13,7 +13,8 @@ use heartprobe_values::{
 use heartprobe_verdicts::verdict::State;
 
 use crate::{
-    Action, ActionRule, ActionRules, RuleCoverage, Trigger, kinds::rule_targets::RuleTargets,
+    Action, ActionRule, ActionRules, RuleCoverage, Trigger, decision::silence::lone_hosts,
+    kinds::rule_targets::RuleTargets,
 };
 
 /// Targets that are named of each action.
@@ -75,6 +76,13 @@ impl fmt::Display for ActionReport<'_> {
                     rule.name
                 )?;
             }
+            for host in self.unconfirmable(rule, &coverage) {
+                writeln!(
+                    warnings,
+                    "warning: action {} never acts when {host} dies, because the monitor pings no other host of that group across the network; write at_most: 100% to act on it",
+                    rule.name
+                )?;
+            }
             if coverage.groups.is_empty() {
                 writeln!(warnings, "warning: action {} covers no target", rule.name)?;
             } else if !alone.is_empty() && rule.trigger == Trigger::Verdicts {
@@ -105,6 +113,17 @@ impl ActionReport<'_> {
         };
         let names = rule.scope.services.iter().map(|name| &**name);
         names.filter(is_missing).collect()
+    }
+
+    /// Returns the covered hosts whose death the rule would take for the silence of their group.
+    fn unconfirmable(&self, rule: &ActionRule, coverage: &RuleCoverage) -> Vec<String> {
+        if !rule.doubts(State::Dead) {
+            return Vec::new();
+        }
+        let mut hosts = lone_hosts(self.fleet);
+        hosts.retain(|host| coverage.targets.binary_search(host).is_ok());
+        let targets = hosts.into_iter().filter_map(|host| self.fleet.target(host));
+        targets.map(|target| self.fleet.shown(self.fleet.id_of(target)).to_string()).collect()
     }
 
     /// Returns how many targets or services there are, with the first names.

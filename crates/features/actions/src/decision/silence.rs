@@ -1,9 +1,9 @@
 //! Finds the groups that are silent as a whole. Their silence is no evidence against one host,
 //! because the fault may be in the monitor, a firewall or the network.
 //!
-//! A group is silent while none of its hosts answers, or while all its agents are silent. For a
-//! host that is not pinged, any heartbeat is an answer: a monitor that has lost all heartbeats is
-//! just as blind, whether or not the services include an agent.
+//! A group is silent while none of its hosts answers, or while all its agents are silent. Only the
+//! hosts with the group's best kind of [`Answer`] count. In a group without pings, any heartbeat is
+//! an answer: a monitor that has lost all heartbeats is just as blind, with or without agents.
 //!
 //! The verdicts on a group change one after another. So a host that is still up at the first death
 //! proves nothing until it has had the time to miss its own pings, and a host that is still dead at
@@ -11,13 +11,84 @@
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use heartprobe_fleet::{Class, Fleet, Service};
+use heartprobe_fleet::{Class, Fleet, Service, Target};
 use heartprobe_live::{overview::Overview, verdicts::Verdict};
 use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{cause::Cause, host::AGENT, verdict::State};
 use probe_common::index::TargetIndex;
 
 use super::observation::{MARGIN, MAX_BEAT};
+
+/// What the answer of a host is, from the one that says least about the monitor's pings.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Answer {
+    /// It never crosses the network.
+    #[default]
+    Loopback,
+    /// It passes a firewall that drops pings.
+    Heartbeat,
+    Pong,
+}
+
+impl Answer {
+    fn of(fleet: &Fleet, host: &Target) -> Self {
+        if host.address.is_some_and(|address| address.ip().is_loopback()) {
+            Self::Loopback
+        } else if fleet.class_of(host).pinged {
+            Self::Pong
+        } else {
+            Self::Heartbeat
+        }
+    }
+}
+
+/// The best kind of answer in each group of a fleet.
+#[derive(Clone, Debug, Default)]
+struct BestAnswers(Arc<[Answer]>);
+
+impl BestAnswers {
+    fn of(fleet: &Fleet) -> Self {
+        let mut best = vec![Answer::default(); fleet.groups.len()];
+        for (_, host) in fleet.iter() {
+            let group = fleet.class_of(host).group as usize;
+            best[group] = best[group].max(Answer::of(fleet, host));
+        }
+        Self(best.into())
+    }
+
+    fn counts_host(&self, fleet: &Fleet, host: &Target) -> bool {
+        Answer::of(fleet, host) == self.0[fleet.class_of(host).group as usize]
+    }
+
+    /// Returns the host of a service, if the service is an agent that counts.
+    fn host_of_agent<'a>(&self, fleet: &'a Fleet, service: &Service) -> Option<&'a Target> {
+        if &*service.name != AGENT {
+            return None;
+        }
+        let host = fleet.host_of(service)?;
+        (Answer::of(fleet, host) != Answer::Loopback || self.counts_host(fleet, host))
+            .then_some(host)
+    }
+}
+
+/// Returns the hosts whose death always silences their group, although it has further hosts.
+pub fn lone_hosts(fleet: &Fleet) -> Vec<TargetIndex> {
+    let best = BestAnswers::of(fleet);
+    let mut sizes = vec![0; fleet.groups.len()];
+    let mut counted = vec![Vec::new(); fleet.groups.len()];
+    for (index, host) in fleet.iter() {
+        let group = fleet.class_of(host).group as usize;
+        sizes[group] += 1;
+        if best.counts_host(fleet, host) {
+            counted[group].push(index);
+        }
+    }
+    let groups = counted.into_iter().zip(sizes);
+    groups
+        .filter(|(hosts, size)| hosts.len() == 1 && *size > 1)
+        .map(|(hosts, _)| hosts[0])
+        .collect()
+}
 
 /// The hosts of one class, or their agents.
 #[derive(Clone, Copy, Debug, Default)]
@@ -87,6 +158,7 @@ impl Group {
 #[derive(Clone, Debug, Default)]
 pub struct GroupSilence {
     fleet: Arc<Fleet>,
+    best: BestAnswers,
     /// By class, as if all were heard.
     hosts: Arc<[Senders]>,
     agents: Arc<[Senders]>,
@@ -102,15 +174,15 @@ impl GroupSilence {
         }
         let mut hosts = self.hosts.to_vec();
         for index in overview.other_than_up() {
-            if let Some(host) = fleet.target(index) {
+            if let Some(host) = fleet.target(index)
+                && self.best.counts_host(fleet, host)
+            {
                 hosts[host.class.get()].note(overview.verdict(index).state());
             }
         }
         let mut agents = self.agents.to_vec();
         for (index, service) in overview.services_other_than_up() {
-            if &*service.name == AGENT
-                && let Some(host) = fleet.host_of(service)
-            {
+            if let Some(host) = self.best.host_of_agent(fleet, service) {
                 agents[host.class.get()].note(overview.service_verdict(index).state());
             }
         }
@@ -131,14 +203,15 @@ impl GroupSilence {
     }
 
     fn follow_fleet(&mut self, fleet: &Arc<Fleet>) {
+        self.best = BestAnswers::of(fleet);
         let mut hosts = vec![Senders::default(); fleet.classes.len()];
         let lags: Vec<_> = fleet.classes.iter().map(host_lag).collect();
-        for (_, host) in fleet.iter() {
+        for (_, host) in fleet.iter().filter(|(_, host)| self.best.counts_host(fleet, host)) {
             hosts[host.class.get()].add(lags[host.class.get()]);
         }
         let mut agents = vec![Senders::default(); fleet.classes.len()];
-        for (_, service) in fleet.services().filter(|(_, service)| &*service.name == AGENT) {
-            if let Some(host) = fleet.host_of(service) {
+        for (_, service) in fleet.services() {
+            if let Some(host) = self.best.host_of_agent(fleet, service) {
                 let overdue = Duration::from_nanos(service.policy.limits(0).overdue);
                 agents[host.class.get()].add(overdue.min(MAX_BEAT));
             }

@@ -71,16 +71,18 @@ fn window_neither_takes_nor_ends_the_action_of_another_host() {
             let steps = [0, 1, 2, 3, 4].map(choose);
             let mut before = Vec::new();
             let mut in_window = false;
-            let mut was_silent = false;
+            let mut is_silent = false;
             for (step, (active, is_dead)) in steps.iter().zip(play(rule, size, &steps)) {
                 in_window ^= *step == Step::ToggleWindow;
                 let dead = (0..3).filter(|&host| is_dead[host]);
                 for host in dead.clone().map(|host| host.to_string()) {
                     assert!(active.contains(&host) || !before.contains(&host), "{steps:?}");
                 }
-                // A group that is dead as a whole is owed no start.
-                was_silent |= dead.clone().count() == size as usize;
-                let due = dead.filter(|&host| !was_silent && (host > 0 || !in_window));
+                // A silent group is owed no start. The minute after its return outlasts one step.
+                let was_silent = is_silent;
+                is_silent = dead.clone().count() == size as usize;
+                let is_spared = is_silent || was_silent;
+                let due = dead.filter(|&host| !is_spared && (host > 0 || !in_window));
                 let served = due.clone().filter(|host| active.contains(&host.to_string()));
                 let places = rule.limits.limit(size as usize);
                 assert!(served.count() >= due.count().min(places), "{steps:?}: {active:?}");

@@ -47,6 +47,54 @@ fn silent_agents_start_no_command_but_silent_applications_do() {
     }
 }
 
+/// Returns a group whose first host is not pinged, or is on the monitor's loopback interface.
+fn fleet_with_odd_host(size: u32, is_loopback: bool) -> Fleet {
+    let mut fleet = fleet("web", size, Probe::Heartprobe);
+    if is_loopback {
+        fleet.targets[0].as_mut().unwrap().address = Some(([127, 0, 0, 1], 4862).into());
+    } else {
+        fleet.classes[0].pinged = false;
+    }
+    fleet
+}
+
+#[test]
+fn neither_loopback_nor_an_unpinged_host_shows_that_pings_pass() {
+    for is_loopback in [true, false] {
+        for (dead, expected) in [(1..SIZE, 0), (2..SIZE, 1)] {
+            let mut pool = Pool::of(fleet_with_odd_host(SIZE, is_loopback), command(&[]));
+            dead.for_each(|host| pool.set(host, [Dead, Dead]));
+            assert_eq!(pool.starts(30).len(), expected, "loopback: {is_loopback}");
+        }
+    }
+}
+
+#[test]
+fn check_config_names_the_only_pinged_host_of_a_group() {
+    for (size, at_most, is_named) in [(2, 30, true), (2, 100, false), (3, 30, false)] {
+        let mut rule = command(&[]);
+        rule.limits.at_most = at_most;
+        let rules = [Arc::new(rule)].into();
+        let fleet = fleet_with_odd_host(size, true);
+        let report =
+            crate::config::check::ActionReport { rules: &rules, fleet: &fleet }.to_string();
+        assert_eq!(report.contains("never acts when 1 dies"), is_named, "{report}");
+    }
+}
+
+#[test]
+fn failed_command_is_not_retried_while_the_group_is_silent() {
+    let mut pool = Pool::new(command(&[]));
+    let attempts = |pool: &mut Pool| {
+        pool.now = pool.now + Duration::from_secs(20);
+        pool.actor.act(false, pool.now).len()
+    };
+    pool.set(0, [Dead, Dead]);
+    assert_eq!([attempts(&mut pool), attempts(&mut pool)], [1, 1]);
+    (1..SIZE).for_each(|host| pool.set(host, [Dead, Dead]));
+    assert_eq!([attempts(&mut pool), attempts(&mut pool)], [0, 0]);
+}
+
 #[test]
 fn host_that_the_rule_does_not_cover_shows_that_the_monitor_is_not_blind() {
     let mut rule = command(&[]);
