@@ -94,7 +94,7 @@ fn page_shows_a_dead_site_with_one_count_for_all_owners() {
 
     // The offered command works as it is.
     browser.click("#headlines a");
-    shows(&browser, ".command code", "^heartprobe maintenance add .* --until-up");
+    shows(&browser, ".command code", "^sudo heartprobe maintenance add .* --until-up");
     browser.click(".command button");
     let command = browser.run("return getSelection().toString()");
     printed(&net.monitor, command.as_str().unwrap().strip_prefix("heartprobe ").unwrap());

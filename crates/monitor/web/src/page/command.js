@@ -16,7 +16,7 @@ export function maintenanceCommand(hosts) {
     const needsUrl = ['127.0.0.1', 'localhost', '[::1]'].includes(location.hostname) && location.port !== DEFAULT_PORT;
     const url = document.baseURI.replace(/\/$/, '');
     const words = [...hosts, '--until-up', '--reason', 'repair', ...(needsUrl ? ['--url', url] : [])];
-    const code = element('code', {}, `heartprobe maintenance add ${words.map(quoted).join(' ')}`);
+    const code = element('code', {}, `sudo heartprobe maintenance add ${words.map(quoted).join(' ')}`);
     const button = element('button', { type: 'button' }, 'Copy');
     button.addEventListener('click', () => {
         getSelection()?.selectAllChildren(code);

@@ -15,7 +15,8 @@ pub(super) fn choose(
     members: impl Iterator<Item = (Probe, Cause)>,
 ) -> String {
     let headline = &incident.headline;
-    let known_dead = format!("heartprobe maintenance add --incident {} --until-up", headline.id);
+    let known_dead =
+        format!("sudo heartprobe maintenance add --incident {} --until-up", headline.id);
     match headline.pattern {
         Pattern::NeverAnswered => {
             return format!(
