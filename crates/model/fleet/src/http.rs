@@ -43,13 +43,17 @@ pub struct Page<'a> {
     path: &'a str,
 }
 
-impl Page<'_> {
-    /// Returns a longer name for a URL whose digest equals that of the `first` URL with this name.
-    /// A name has only 16 bits of the query's digest, so that it does not reveal a token.
-    pub fn longer_name(self, name: &str, first: Self) -> Option<String> {
+impl<'a> Page<'a> {
+    /// Returns the path and the query.
+    pub const fn path(self) -> &'a str {
+        self.path
+    }
+
+    /// Returns the name that tells a URL from another one with the same digest. The usual `name`
+    /// has only 16 bits of the query's digest, so that it does not reveal a token.
+    pub fn longer_name(self, name: &str) -> Option<String> {
         let (_, digits) = name.rsplit_once("?redacted-")?;
-        let is_collision = digits.len() == 4 && self.path != first.path;
-        is_collision.then(|| format!("{name}{:08x}", identity(self.path) >> 32))
+        (digits.len() == 4).then(|| format!("{name}{:08x}", identity(self.path) >> 32))
     }
 }
 

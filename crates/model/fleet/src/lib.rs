@@ -44,6 +44,7 @@ mod unknown_services;
 mod unnumbered;
 mod unread;
 mod unwatched_services;
+mod url_names;
 
 use std::{sync::Arc, time::Duration};
 

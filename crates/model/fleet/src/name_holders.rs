@@ -52,7 +52,8 @@ pub(super) const fn has_given_name(target: &Target) -> bool {
 
 impl Fleet {
     /// Returns the sorted keys of `NAME@ADDRESS` for the discovered hosts that have a name. A large
-    /// fleet lists only its parents, and the names that are repeated.
+    /// fleet lists only its parents, and the names that are repeated. URLs with a query have their
+    /// own keys, in a fleet of any size.
     pub fn name_holders(&self) -> Vec<u64> {
         self.holders_among(|_| true)
     }
@@ -82,6 +83,9 @@ impl Fleet {
             target.origin == Origin::Listed && has_given_name(target) && is_wanted(target)
         });
         let keys = named.filter_map(|(index, target)| {
+            if let Some(key) = self.url_key(target) {
+                return Some(key);
+            }
             if self.plain_name(target).is_some() {
                 return Some(self.key_of(target));
             }

@@ -20,15 +20,6 @@ pub struct AmbiguousName {
     is_holder_listed_first: bool,
 }
 
-/// The targets whose names are not distinct.
-#[derive(Default)]
-struct Renames {
-    /// By name, and in the order of the lists.
-    namesakes: Vec<Vec<TargetIndex>>,
-    /// The URLs whose digest equals that of an earlier one, with their new names.
-    urls: Vec<(TargetIndex, String)>,
-}
-
 /// By group and plain name.
 pub(super) type AmbiguousNames = BTreeMap<TargetId, AmbiguousName>;
 
@@ -67,7 +58,8 @@ impl Fleet {
         holders: NameHolders<'_>,
         list_of: impl Fn(TargetIndex) -> String,
     ) -> Vec<TargetIndex> {
-        let Renames { namesakes, urls } = self.find_renames();
+        let namesakes = self.find_namesakes();
+        let urls = self.longer_url_names(holders);
         let names =
             namesakes.iter().filter_map(|hosts| self.ambiguous_name(hosts, holders, &list_of));
         self.index.ambiguous_names =
@@ -198,7 +190,8 @@ impl Fleet {
         self.class_of(target).http.as_ref().map(HttpQuery::page)
     }
 
-    fn find_renames(&self) -> Renames {
+    /// Returns the targets that share a name, by name and in the order of the lists.
+    fn find_namesakes(&self) -> Vec<Vec<TargetIndex>> {
         let key = |target: &Target| hash(&self.identity(target));
         let named = self.iter().filter(|(_, target)| target.name.text().is_some());
         let numbers = Numbers::new(named.map(|(index, target)| (key(target), index.0)));
@@ -207,7 +200,7 @@ impl Fleet {
             target.origin == Origin::Listed && self.class_of(target).services.is_empty()
         };
         let mut seen = foldhash::HashSet::default();
-        let mut renames = Renames::default();
+        let mut namesakes = Vec::new();
         for (_, target) in numbers.repeated().into_iter().filter_map(entry) {
             let identity = self.identity(target);
             if !seen.insert(identity) {
@@ -219,14 +212,10 @@ impl Fleet {
             if all.iter().all(|(_, other)| may_be_renamed(other))
                 && all.iter().any(|(_, other)| other.endpoint() != endpoint)
             {
-                renames.namesakes.push(all.iter().map(|&(index, _)| index).collect());
-            } else if let Some(first) = self.page_of(all[0].1) {
-                renames.urls.extend(all.iter().filter_map(|&(index, url)| {
-                    Some((index, self.page_of(url)?.longer_name(url.name.text()?, first)?))
-                }));
+                namesakes.push(all.iter().map(|&(index, _)| index).collect());
             }
         }
-        renames
+        namesakes
     }
 }
 

@@ -18,8 +18,10 @@ pub(super) fn rename_urls(targets: &mut [ConfiguredTarget], classes: &[Class]) {
         if let Some(query) = &classes[target.class.get()].http
             && let Some(name) = &mut target.name
         {
-            let first = *pages.entry(name.clone()).or_insert(query.page());
-            if let Some(longer) = query.page().longer_name(name, first) {
+            let first = *pages.entry(name.clone()).or_insert(&query.path);
+            if *first != query.path
+                && let Some(longer) = query.page().longer_name(name)
+            {
                 *name = longer.into();
             }
         }

@@ -161,3 +161,43 @@ fn any_spelling_finds_a_host_but_the_exact_one_wins() {
     assert_eq!(selected(&fleet, "target=GW"), [FIRST]);
     assert_eq!(selected(&fleet, "target=GW@192.0.2.1"), [SECOND]);
 }
+
+#[test]
+fn url_keeps_its_name_while_it_is_listed() {
+    // The queries of these two have the same short digest.
+    let pages = |ids: &[u32], holders: NameHolders<'_>| {
+        let urls: Vec<_> = ids.iter().map(|id| format!("http://192.0.2.1/p?id={id}")).collect();
+        let (_folder, config) = folder(
+            "probe: http, file_sd_configs: [{files: [t/a.yml]}]",
+            &[("a.yml", &format!("- targets: {urls:?}"))],
+        );
+        fleet_after(config, holders).unwrap().succeed(&Fleet::default(), &[])
+    };
+    let name_of = |fleet: &Fleet, id: u32| {
+        let (_, target) = fleet
+            .iter()
+            .find(|(_, target)| {
+                *fleet.class_of(target).http.as_ref().unwrap().path == format!("/p?id={id}")
+            })
+            .unwrap();
+        target.label().to_string()
+    };
+    let both = pages(&[130, 167], NameHolders::default());
+    assert_eq!(name_of(&both, 130), "http://192.0.2.1/p?redacted-28e8");
+    assert_ne!(name_of(&both, 130), name_of(&both, 167));
+    for is_restarted in [false, true] {
+        let mut fleet = pages(&[130], NameHolders::default());
+        for ids in [&[167, 130][..], &[130, 167], &[167, 130], &[167], &[167], &[167, 130]] {
+            let saved = fleet.name_holders();
+            let holders = if is_restarted {
+                NameHolders { saved: &saved, fleet: None }
+            } else {
+                NameHolders { saved: &[], fleet: Some(&fleet) }
+            };
+            fleet = pages(ids, holders);
+            for &id in ids {
+                assert_eq!(name_of(&fleet, id), name_of(&both, id), "{ids:?} {is_restarted}");
+            }
+        }
+    }
+}
