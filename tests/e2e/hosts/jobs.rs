@@ -135,6 +135,10 @@ groups:
       - {name: sql-1.example.org, address: 198.19.7.2}
       - {name: web-1.example.org., address: 198.19.7.3}
       - {name: mail-1, address: 198.19.7.4}
+  - name: agents
+    pings: off
+    services: [agent]
+    targets: [{name: app-1.example.org, address: 198.19.7.5}]
 keys: {current: cluster-key}
 jobs:
   - {name: backup, hosts: group=g, every: 1d}
@@ -157,10 +161,30 @@ jobs:
     }
     assert!(jobs().iter().all(|job| job["state"] == "ok"), "{:#?}", jobs());
 
-    for (host, target) in [("db-1.example.org", "DB-1.example.org"), ("MAIL-1", "mail-1")] {
+    for (host, target) in [
+        ("db-1.example.org", "DB-1.example.org"),
+        ("MAIL-1", "mail-1"),
+        ("SQL-1.example.org", "sql-1.example.org"),
+    ] {
         report(&["--host", host, "--service", "app", "--ack"]);
         daemon.until_state(target, State::Up);
     }
+    let file = key.with_file_name("agent.yml");
+    let config = "{host: App-1.example.org., monitors: [198.18.0.1], keys: {current: cluster-key}, \
+        beat_interval: 200ms, reflect: off, socket: agent.sock}";
+    fs::write(&file, config).unwrap();
+    let agent = || {
+        let mut agent = heartprobe();
+        agent.args(["agent", "--config.file"]).arg(&file);
+        agent
+    };
+    let mut check = agent();
+    check.arg("--check");
+    let (code, log) = run(&net, check);
+    assert_eq!(code, Some(0), "{log}");
+    let _agent = Process::start(&net.fleet, &mut agent());
+    daemon.until_state("app-1.example.org", State::Up);
+
     let added = printed(&net.monitor, "maintenance add Mail-1. --for 1h --reason disk");
     assert!(added.contains("g/mail-1"), "{added}");
     let is_covered = |job: &Value| job["maintenance"] == true;

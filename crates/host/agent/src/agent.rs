@@ -321,16 +321,17 @@ impl Agent {
 
     fn receive_answer(&mut self, message: &Message, from: SocketAddr) {
         let mut monitors = self.monitors.iter_mut().filter(|m| m.is_at(from)).peekable();
-        if monitors.peek().is_none() {
+        let Some(first) = monitors.peek_mut() else {
             return;
-        }
+        };
+        let written = first.spelling().as_written(message);
         // In this order, a delay between the two readings makes the beat look older.
         let arrived = clock::boot_time();
         let monotonic = clock::monotonic();
         let mut services = self.services.iter_mut().enumerate();
         let found = services.find_map(|(index, service)| {
             let age = service.sequence.age(message, monotonic);
-            Some((index, service.sequence.answer(message, monotonic)?, age))
+            Some((index, service.sequence.answer(&written, monotonic)?, age))
         });
         let Some((index, answer, age)) = found else {
             return;
@@ -338,6 +339,7 @@ impl Agent {
         let service = &self.services[index].name;
         let now = Instant::now();
         for monitor in monitors {
+            monitor.spelling().record(message);
             monitor.record_answer(service, answer, arrived - age, now);
             if let BeatAnswer::Acked(_) = answer {
                 self.metrics.acked(service, monitor.name());
@@ -421,8 +423,8 @@ impl Agent {
         let monitors = config.monitors.into_iter().map(|name| {
             let known = before.iter().position(|monitor| monitor.name() == &*name.text);
             known.map_or_else(
-                || MonitorLink::new(name, config.ack),
-                |at| before.swap_remove(at).with_acks(config.ack),
+                || MonitorLink::new(name, &config.host, config.ack),
+                |at| before.swap_remove(at).with_acks(config.ack).with_host(&config.host),
             )
         });
         self.monitors = monitors.collect();

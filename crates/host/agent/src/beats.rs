@@ -3,3 +3,4 @@
 pub mod endpoint;
 pub mod job;
 pub mod socket;
+pub mod spelling;

@@ -11,7 +11,10 @@ use probe_common::{
 };
 use tokio::time::{Instant, timeout_at};
 
-use crate::{beats::socket::BeatSocket, liveness::Liveness};
+use crate::{
+    beats::{socket::BeatSocket, spelling::HostSpelling},
+    liveness::Liveness,
+};
 
 /// All attempts must end within the second that `guard` waits for the agent.
 const ATTEMPTS: u32 = 4;
@@ -109,19 +112,30 @@ impl Inquiry {
         let echo = |beat: &Message| (beat.received, beat.sent, beat.epoch, beat.seq, beat.time);
         let socket = BeatSocket::open(self.keys).await;
         let mut replies = vec![Reply::Missing; self.monitors.len()];
+        let mut spellings = vec![HostSpelling::new(&self.host); self.monitors.len()];
         for _ in 0..ATTEMPTS {
-            for (reply, (_, address)) in replies.iter().zip(&self.monitors) {
-                if let (Reply::Missing, Some(address)) = (reply, address) {
+            for (index, (_, address)) in self.monitors.iter().enumerate() {
+                if replies[index] == Reply::Missing
+                    && let Some(address) = address
+                {
                     // The monitor then counts as silent.
-                    let _ = socket.send(&query, *address);
+                    let _ = socket.send(&spellings[index].apply(&query), *address);
                 }
             }
             let deadline = Instant::now() + ATTEMPT_TIME;
             while let Ok((message, from)) = timeout_at(deadline, socket.receive()).await {
                 let is_sender = |at: SocketAddr| (at.ip(), at.port()) == (from.ip(), from.port());
-                for (reply, (_, address)) in replies.iter_mut().zip(&self.monitors) {
-                    if echo(&message) == echo(&query) && address.is_some_and(is_sender) {
-                        *reply = Reply::of(&message).unwrap_or(*reply);
+                for (index, (_, address)) in self.monitors.iter().enumerate() {
+                    let spelling = &mut spellings[index];
+                    if echo(&spelling.as_written(&message)) != echo(&query)
+                        || !address.is_some_and(is_sender)
+                    {
+                        continue;
+                    }
+                    if spelling.record(&message) {
+                        let _ = socket.send(&spelling.apply(&query), from);
+                    } else {
+                        replies[index] = Reply::of(&message).unwrap_or(replies[index]);
                     }
                 }
                 if is_settled(&replies) || !replies.contains(&Reply::Missing) {
@@ -138,7 +152,10 @@ impl Inquiry {
 
 #[cfg(test)]
 mod tests {
-    use probe_common::wire::{LEN, Packet};
+    use probe_common::{
+        beat::BeatFate,
+        wire::{LEN, Packet},
+    };
     use tokio::net::UdpSocket;
 
     use super::*;
@@ -165,10 +182,20 @@ mod tests {
                 }
             });
         }
-        let host = "web-1".into();
+        let host = "Web-1".into();
         let service = "app".into();
         let keys = [key; 2];
         Inquiry { host, service, keys, monitors }.run().await
+    }
+
+    #[tokio::test]
+    async fn question_is_repeated_with_the_normalized_name() {
+        const STRANGER: Answer = |query| query.refusal(BeatFate::Stranger);
+        const LOWER_CASE: Answer =
+            |query| if query.received == identity("web-1") { UP(query) } else { STRANGER(query) };
+        assert_eq!(ask(&[LOWER_CASE]).await, Liveness::UpAtMonitors);
+        let answer = ask(&[STRANGER]).await;
+        assert!(matches!(answer, Liveness::Unconfirmed(why) if why.ends_with("does not know it")));
     }
 
     #[tokio::test]

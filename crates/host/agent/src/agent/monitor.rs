@@ -23,6 +23,7 @@ use super::votes::SessionVote;
 use crate::beats::{
     endpoint::{EndpointName, MonitorEndpoint},
     socket::BeatSocket,
+    spelling::HostSpelling,
 };
 
 /// After this many beat intervals without an ack, the log says that a monitor is silent.
@@ -35,6 +36,7 @@ const REFUSALS: u32 = 3;
 #[derive(Debug)]
 pub struct MonitorLink {
     endpoint: MonitorEndpoint,
+    spelling: HostSpelling,
     acks: bool,
     /// When it last sent an ack, or was sent its first beat.
     last_answer: Option<Instant>,
@@ -71,9 +73,10 @@ struct ServiceAnswers {
 
 impl MonitorLink {
     /// Creates the link to a monitor. `acks` says whether beats ask for acks.
-    pub fn new(name: EndpointName, acks: bool) -> Self {
+    pub fn new(name: EndpointName, host: &str, acks: bool) -> Self {
         Self {
             endpoint: MonitorEndpoint::follow(name),
+            spelling: HostSpelling::new(host),
             acks,
             last_answer: None,
             sent_to: None,
@@ -94,6 +97,20 @@ impl MonitorLink {
             self.sent_to = None;
         }
         self
+    }
+
+    /// Changes the name of this host. The same name keeps the spelling that the monitor accepts.
+    pub fn with_host(mut self, host: &str) -> Self {
+        if !self.spelling.is_of(host) {
+            self.spelling = HostSpelling::new(host);
+            self.unanswered.clear();
+        }
+        self
+    }
+
+    /// Returns the spelling of this host's name that it gets.
+    pub const fn spelling(&mut self) -> &mut HostSpelling {
+        &mut self.spelling
     }
 
     /// Returns its configured name.
@@ -135,7 +152,7 @@ impl MonitorLink {
         let name = self.endpoint.name.clone();
         self.last_answer.get_or_insert(now);
         self.sent_to = Some(address);
-        match socket.send(beat, address) {
+        match socket.send(&self.spelling.apply(beat), address) {
             Ok(()) => {
                 if std::mem::take(&mut self.unreachable) {
                     tracing::info!(monitor = %name, "sending beats to {name} again");
@@ -155,7 +172,7 @@ impl MonitorLink {
     /// Sends it a note. A note may be lost, and the beats report why nothing can be sent.
     pub fn send_note(&self, socket: &BeatSocket, note: &Message) {
         if let Some(address) = self.address() {
-            let _ = socket.send(note, address);
+            let _ = socket.send(&self.spelling.apply(note), address);
         }
     }
 
@@ -199,7 +216,8 @@ impl MonitorLink {
             }
             open.left -= 1;
             let address = address.filter(|_| still_holds(service, &open.beat));
-            address.is_some_and(|address| socket.send(&open.beat, address).is_ok()) && open.left > 0
+            let beat = self.spelling.apply(&open.beat);
+            address.is_some_and(|address| socket.send(&beat, address).is_ok()) && open.left > 0
         });
     }
 
@@ -306,7 +324,7 @@ mod tests {
     #[tokio::test]
     async fn monitor_is_silent_after_three_intervals_without_acks() {
         let name = EndpointName::parse("127.0.0.1:9").unwrap();
-        let mut monitor = MonitorLink::new(name, true);
+        let mut monitor = MonitorLink::new(name, "web-1", true);
         let beat_interval = Duration::from_secs(5);
         let now = Instant::now();
         let later = |seconds| now + Duration::from_secs(seconds);
@@ -336,7 +354,8 @@ mod tests {
 
     #[tokio::test]
     async fn strictest_service_decides_the_interval() {
-        let mut monitor = MonitorLink::new(EndpointName::parse("127.0.0.1:9").unwrap(), true);
+        let mut monitor =
+            MonitorLink::new(EndpointName::parse("127.0.0.1:9").unwrap(), "web-1", true);
         assert_eq!(monitor.expected_interval(), None);
         let mut acked = |service, seconds| {
             let ack = AckDetails {

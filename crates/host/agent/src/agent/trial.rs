@@ -19,6 +19,7 @@ use crate::{
     beats::{
         endpoint::{EndpointName, MonitorEndpoint},
         socket::BeatSocket,
+        spelling::HostSpelling,
     },
     checks::{Check, restart_problem},
     config::{AgentConfig, OWN, ServiceConfig},
@@ -148,9 +149,10 @@ impl ServiceQuery {
             MonitorEndpoint::follow(monitor).first_lookup().await.map_err(Problem::Failed)?;
         let mut open: HashSet<&str> = self.services.iter().map(|name| &**name).collect();
         let mut unknown = Vec::new();
+        let mut spelling = HostSpelling::new(&self.host);
         for _ in 0..ATTEMPTS {
             for service in &open {
-                let beat = self.question(service);
+                let beat = spelling.apply(&self.question(service));
                 let sent = socket.send(&beat, address);
                 sent.map_err(|error| {
                     Problem::Warning(format!("cannot send to {address}: {error}"))
@@ -159,7 +161,12 @@ impl ServiceQuery {
             let answers = async {
                 while !open.is_empty() {
                     let (service, answer) = self.answer(&socket, address).await;
-                    if open.remove(service) && matches!(answer, BeatAnswer::Refused(_)) {
+                    if spelling.record(&answer) {
+                        // An error is a lost attempt.
+                        let _ = socket.send(&spelling.apply(&self.question(service)), address);
+                    } else if open.remove(service)
+                        && matches!(BeatAnswer::of(&answer), Some(BeatAnswer::Refused(_)))
+                    {
                         unknown.push(service);
                     }
                 }
@@ -196,16 +203,16 @@ impl ServiceQuery {
     }
 
     /// Returns the next answer from this monitor, and its service.
-    async fn answer(&self, socket: &BeatSocket, address: SocketAddr) -> (&str, BeatAnswer) {
+    async fn answer(&self, socket: &BeatSocket, address: SocketAddr) -> (&str, Message) {
         loop {
             let (message, from) = socket.receive().await;
             let is_ours = (message.epoch, message.seq, from) == (self.epoch, 0, address);
             let mut services = self.services.iter();
             if let Some(service) = services.find(|name| identity(name) == message.sent)
-                && let Some(answer) = BeatAnswer::of(&message)
+                && BeatAnswer::of(&message).is_some()
                 && is_ours
             {
-                return (service, answer);
+                return (service, message);
             }
         }
     }

@@ -201,7 +201,7 @@ impl BeatArgs {
         let names = self.to.iter().map(|name| &*name.text);
         let textfile = self.textfile.as_ref().map(|path| Textfile::new(path, service, names));
         let socket = BeatSocket::open([key; 2]).await;
-        let mut sender = Sender::new(sequence, socket, self.to.clone(), textfile);
+        let mut sender = Sender::new(sequence, &host, socket, self.to.clone(), textfile);
 
         processes::adopt()?;
         if let Some((program, arguments)) = self.command.split_first() {

@@ -14,6 +14,7 @@ use crate::{
     beats::{
         endpoint::{EndpointName, MonitorEndpoint},
         socket::{BeatSocket, beats_every},
+        spelling::HostSpelling,
     },
     status,
     status::Health,
@@ -60,6 +61,7 @@ pub enum BeatReport {
 /// A monitor, and its beats.
 pub struct MonitorBeats {
     endpoint: MonitorEndpoint,
+    spelling: HostSpelling,
     /// Result of the last beat.
     outcome: Result<(), String>,
     /// Number of the last beat that was sent; 0: none.
@@ -89,12 +91,14 @@ impl Sender {
     /// Starts to look up the names of the monitors.
     pub fn new(
         sequence: BeatSequence,
+        host: &str,
         socket: BeatSocket,
         names: Vec<EndpointName>,
         textfile: Option<Textfile>,
     ) -> Self {
         let monitors = names.into_iter().map(|name| MonitorBeats {
             endpoint: MonitorEndpoint::follow(name),
+            spelling: HostSpelling::new(host),
             outcome: Ok(()),
             sent: 0,
             acked: 0,
@@ -185,8 +189,10 @@ impl Sender {
         let lacks = |to: &&MonitorBeats| {
             to.refused.is_none() && (1..=RECENT_ACK).contains(&beat.seq.saturating_sub(to.acked))
         };
-        let addresses = self.monitors.iter().filter(lacks).filter_map(|to| to.endpoint.address());
-        addresses.filter(|&address| self.socket.send(beat, address).is_ok()).count() > 0
+        let send = |to: &MonitorBeats| {
+            self.socket.send(&to.spelling.apply(beat), to.endpoint.address()?).ok()
+        };
+        self.monitors.iter().filter(lacks).filter_map(send).count() > 0
     }
 
     /// Makes all further beats carry this report and ask for acks. Earlier beats and their acks no longer count.
@@ -233,7 +239,7 @@ impl Sender {
             let before = to.outcome.is_ok();
             to.outcome = self
                 .socket
-                .send(&beat, address)
+                .send(&to.spelling.apply(&beat), address)
                 .map_err(|error| format!("cannot send to {address}: {error}"));
             match &to.outcome {
                 Ok(()) => {
@@ -266,10 +272,11 @@ impl Sender {
     }
 
     fn record_answer(&mut self, message: &Message, from: SocketAddr) {
-        if !self.monitors.iter().any(|to| to.endpoint.is_at(from)) {
+        let Some(first) = self.monitors.iter().find(|to| to.endpoint.is_at(from)) else {
             return;
-        }
-        let Some(answer) = self.sequence.answer(message, clock::monotonic()) else {
+        };
+        let written = first.spelling.as_written(message);
+        let Some(answer) = self.sequence.answer(&written, clock::monotonic()) else {
             return;
         };
         if answer == BeatAnswer::Refused(BeatFate::Stale) {
@@ -282,6 +289,7 @@ impl Sender {
         }
         let monitors = self.monitors.iter_mut();
         for to in monitors.filter(|to| to.endpoint.is_at(from)) {
+            to.spelling.record(message);
             match answer {
                 BeatAnswer::Refused(why) => to.refused = Some(why),
                 // Each beat has at most one ack.
