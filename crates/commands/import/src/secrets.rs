@@ -30,7 +30,7 @@ static SECRET_HEADING: LazyLock<Regex> = LazyLock::new(|| {
         |kennwort|mot.de.passe|contrase|palavra.passe|wachtwoord|lösenord|passord|adgangskode|salasana\
         |has[łl]o|jelsz|lozinka|[şs]ifre|kata.sandi|mật.khẩu";
     let words = "pass|pw|psk|pin|mdp|senhas?|clave|parol[aă]?|heslo|geslo";
-    let snmp = r"^snmp\W*(v?[123]c?|r[ow]|string|key|auth|priv)?$";
+    let snmp = r"^snmp([\W_]*(v?[123]c?|r[ow]|string|key|auth|priv))*[\W_]*$";
     let pattern = format!("(?i){parts}|(^|[^a-z])({words})($|[^a-z])|{snmp}");
     Regex::new(&pattern).expect("a valid pattern")
 });

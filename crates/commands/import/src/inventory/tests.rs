@@ -59,6 +59,12 @@ fn secrets_become_neither_labels_nor_comments() {
         "ApiKey",
         "Senha",
         "SNMP",
+        "snmp_ro",
+        "SNMP_RW",
+        "snmp_string",
+        "snmp_auth",
+        "SNMP v2 RO",
+        "SNMP (RO)",
         "Hasło",
     ] {
         let table = format!(
