@@ -190,11 +190,17 @@ impl ActionRule {
         !added.any(may_be_selected)
     }
 
-    /// Returns whether an incident's size differs enough from the `reported` one for an update. An
-    /// update runs `start` again, which a failover must not do because other hosts have recovered.
-    pub(crate) fn needs_update(&self, reported: u32, affected: u32) -> bool {
+    /// Returns whether an incident's size differs enough from the `reported` one for an update: it
+    /// has doubled or halved, or the rest of its scope has failed. An update runs `start` again,
+    /// which a failover does only for the first of these.
+    pub(crate) fn needs_update(&self, reported: u32, incident: &Incident) -> bool {
+        let headline = &incident.headline;
+        let affected = incident.affected;
         let has_halved = affected > 0 && 2 * affected <= reported;
-        affected >= 2 * reported || has_halved && !self.follows_hosts()
+        let down_before = headline.down.saturating_sub(headline.count);
+        let has_all =
+            (reported + down_before + 1..=affected + down_before).contains(&headline.total);
+        affected >= 2 * reported || (has_halved || has_all) && !self.follows_hosts()
     }
 
     /// Returns whether a start must not follow the recovery of its incident. A failover may restart

@@ -180,7 +180,7 @@ impl Notices {
                 Some(ActionEvent { action: ActionPhase::Start, incident: Some(told), .. }) => {
                     let told = told.report.affected;
                     let steady = if affected > told { GROWN } else { SHRUNK };
-                    let differs = rule.needs_update(told, affected);
+                    let differs = rule.needs_update(told, incident);
                     watch.differs = differs.then(|| watch.differs.unwrap_or(now));
                     watch
                         .differs
@@ -326,6 +326,24 @@ mod tests {
         ended.headline.ended = Some(1);
         trial.board.publish(Vec::new(), vec![ended.into()]);
         assert_eq!(trial.run(300), ["end 0"]);
+    }
+
+    #[test]
+    fn update_follows_when_the_rest_of_the_scope_has_failed() {
+        for (down_before, expected) in
+            [(0, ["start 9", "", "update 12"]), (1, ["start 9", "update 11", ""])]
+        {
+            let mut trial = Trial::new();
+            let messages = [9, 11, 12].map(|affected| {
+                let mut incident = Incident { affected, ..incident("a") };
+                incident.headline.total = 12;
+                incident.headline.count = 9;
+                incident.headline.down = 9 + down_before;
+                trial.board.publish(vec![incident.into()], Vec::new());
+                trial.run(10).join(", ")
+            });
+            assert_eq!(messages, expected);
+        }
     }
 
     #[test]
