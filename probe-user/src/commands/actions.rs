@@ -192,6 +192,7 @@ impl TestArgs {
             mesh: None,
             tried: None,
             check: None,
+            first_check: None,
             measurement: None,
             id: "test".to_owned(),
             kind: IncidentKind::Down,

@@ -143,7 +143,7 @@ fn row(incident: &IncidentReport, now: &ZonedDateTime) -> [String; 8] {
         },
         incident.id.clone(),
         incident.rule.clone(),
-        incident.explanation(),
+        incident.first_check.as_ref().map_or_else(|| incident.explanation(), ToString::to_string),
     ]
 }
 

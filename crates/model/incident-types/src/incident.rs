@@ -296,7 +296,7 @@ pub struct Incident {
     /// For flapping: the outages of the worst host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flap_outages: Option<FlapOutages>,
-    /// `check` at the first recovery.
+    /// The first `check` that was known before any recovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_check: Option<FailedCheck>,
     /// The most common reason why the checks of its services fail or last failed.

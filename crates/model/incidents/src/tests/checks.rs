@@ -103,3 +103,33 @@ fn incident_follows_the_most_common_reason_without_a_new_page() {
     assert_eq!(world.pages.len(), 1);
     assert!(world.monitors[0].ended[0].summary.contains("HTTP 500"));
 }
+
+#[test]
+fn closing_message_has_the_reason_of_most_hosts_and_the_first_reason_stays() {
+    let world = &mut world_with_a_service();
+    fail(world, 500, "");
+    world.harm(rack(1), IncidentKind::Zombie);
+    world.run(60);
+    fail(world, 503, "");
+    world.run(60);
+    // The check of the last host has status 404.
+    world.heal(rack(1).filter(|&host| host != 21));
+    world.run(60);
+    assert!(world.monitors[0].tracker.open()[0].summary.contains("HTTP 404"));
+    world.run(300);
+    let ended = &world.monitors[0].ended[0];
+    assert!(ended.summary.contains("most common reason: app: HTTP 503"), "{}", ended.summary);
+    assert_eq!(ended.first_check.as_ref().unwrap().to_string(), "app: HTTP 500");
+}
+
+#[test]
+fn incident_of_dead_hosts_has_no_reason_of_a_check() {
+    let world = &mut world_with_a_service();
+    world.kill(rack(1));
+    world.run(60);
+    fail(world, 503, "");
+    world.harm(rack(1), IncidentKind::Zombie);
+    world.run(60);
+    let open = &world.monitors[0].tracker.open()[0];
+    assert_eq!((open.headline.kind, &open.check), (IncidentKind::Down, &None));
+}

@@ -74,6 +74,9 @@ pub struct IncidentReport {
     /// The most common reason why the checks of its services fail or last failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<FailedCheck>,
+    /// The first such reason, if it was another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_check: Option<FailedCheck>,
     /// How bad it is or last was, such as `loses 30 % of pings`, for kinds that have a measure.
     #[serde(default)]
     pub measurement: Option<String>,
@@ -184,6 +187,10 @@ impl From<&Incident> for IncidentReport {
             tally: headline.tally.clone(),
             facts: headline.facts.clone(),
             check: incident.check.clone(),
+            first_check: incident
+                .first_check
+                .clone()
+                .filter(|first| Some(first) != incident.check.as_ref()),
             measurement: incident
                 .measurement
                 .map(|measured| measured.text(incident.is_of_requests)),

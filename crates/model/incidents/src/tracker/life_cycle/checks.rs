@@ -33,7 +33,7 @@ pub fn update(step: &Step<'_>, ledger: &mut Ledger, clocks: &Clocks) {
     for open in &mut ledger.open {
         let headline = open.headline();
         let may_have_checks = match headline.kind {
-            IncidentKind::Down | IncidentKind::Zombie | IncidentKind::Service => true,
+            IncidentKind::Zombie | IncidentKind::Service => true,
             IncidentKind::Flapping => open.incident.crash_loop.is_some(),
             _ => false,
         };
@@ -45,6 +45,23 @@ pub fn update(step: &Step<'_>, ledger: &mut Ledger, clocks: &Clocks) {
             }
             read(step, open, clocks, clock, watching);
         }
+        remember(open);
+    }
+}
+
+/// Keeps the first reason, and that of most hosts. The closing message counts all hosts, so it must
+/// not have the reason of the last one.
+fn remember(open: &mut OpenIncident) {
+    if !open.is_changed {
+        return;
+    }
+    if open.recovered.is_none() {
+        open.check_of_most.clone_from(&open.incident.check);
+        if open.incident.first_check.is_none() && open.incident.repeats == 0 && !open.has_ebbed {
+            open.edit().first_check = open.check_of_most.clone();
+        }
+    } else if open.incident.check != open.check_of_most && open.count() == 0 {
+        open.edit().check = open.check_of_most.clone();
     }
 }
 

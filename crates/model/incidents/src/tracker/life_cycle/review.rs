@@ -239,13 +239,7 @@ fn review_services(clocks: &Clocks, step: &Step<'_>, open: &mut OpenIncident, cl
 fn count_repeats(clocks: &Clocks, open: &mut OpenIncident, time: u64) -> Option<Vec<TargetIndex>> {
     let failing = open.count() + open.incident.withdrawn;
     let peak = open.incident.peak;
-    if 4 * failing < peak && !open.has_ebbed {
-        open.has_ebbed = true;
-        // The first hosts that relapse replace the reason before most have.
-        if open.incident.repeats == 0 && open.incident.first_check.is_none() {
-            open.edit().first_check = open.incident.check.clone();
-        }
-    }
+    open.has_ebbed |= 4 * failing < peak;
     if !open.has_ebbed || 2 * failing <= peak {
         return None;
     }

@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use heartprobe_fleet::{Fleet, Target};
+use heartprobe_verdicts::check_failure::FailedCheck;
 use probe_common::index::TargetIndex;
 
 use super::step::{Clock, START};
@@ -131,6 +132,8 @@ pub struct OpenIncident {
     pub uneven_since: Option<Clock>,
     /// When the reasons of its failed checks are read next.
     pub checks_due: Clock,
+    /// The reason of its checks when more than half of its peak was last affected.
+    pub check_of_most: Option<FailedCheck>,
     /// Since when its dead services have had no reason.
     pub unexplained_since: Option<Clock>,
     /// The number of affected members in its page; 0 until it is published.
@@ -169,6 +172,7 @@ impl OpenIncident {
             recovered: None,
             uneven_since: None,
             checks_due: START,
+            check_of_most: incident.check.clone(),
             unexplained_since: None,
             paged: compat::paged_hosts(&incident),
             weight: headline.scope.path().map_or(1, |_| incident.affected.max(1)),
