@@ -248,6 +248,7 @@ impl Headline {
 /// An open or ended incident.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Incident {
     /// What does not change.
     pub headline: Headline,
@@ -340,6 +341,9 @@ pub struct Incident {
     /// What has happened since it opened, such as `down 8 times in 5 min`; may be empty. Labels cannot carry that.
     #[serde(default)]
     pub note: String,
+    /// Whether the parent in `evidence` answers again.
+    #[serde(skip)]
+    pub is_parent_back: bool,
     /// The [keys](heartprobe_fleet::Fleet::key_of) of all affected members, while it is open.
     #[serde(skip)]
     pub keys: Arc<[u64]>,
@@ -384,6 +388,7 @@ impl Incident {
             became_unknown: false,
             eased: None,
             note: String::new(),
+            is_parent_back: false,
             keys: Arc::default(),
         }
     }

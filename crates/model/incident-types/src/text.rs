@@ -344,6 +344,12 @@ fn current_cause(incident: &Incident, count: u32) -> String {
     let headline = &incident.headline;
     let facts = &headline.facts;
     let label = headline.lasting_cause();
+    if let Some(parent) = &incident.evidence.parent
+        && incident.is_parent_back
+        && incident.recovered.is_none()
+    {
+        return format!("; {} answers again", parent.target);
+    }
     // Its first hosts no longer stand for an outage that has shrunk, or grown to most of its scope.
     let is_outdated =
         count < headline.count || count >= 2 * headline.count && 2 * count > headline.total;

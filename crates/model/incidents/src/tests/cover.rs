@@ -112,3 +112,27 @@ fn rack_loses_pings_soon_after_its_site_did() {
         assert_eq!(world.paged(), expected);
     }
 }
+
+#[test]
+fn summary_blames_no_parent_that_answers() {
+    let mut trial = Trial::new(&fleet(400, true));
+    trial.fail(60..70, None, MINUTE, Some(MINUTE));
+    trial.fail(70..80, None, MINUTE, Some(3 * MINUTE));
+    assert_eq!(
+        trial.run_until(3 * MINUTE).replay.open()[0].summary,
+        "rack=3: 10 of 20 hosts down since 00:01 UTC; 60 answers again; 10 of the 20 affected hosts \
+         had recovered by 00:02 UTC; remaining: 70, 71, 72, 73, 74, 75, 76, 77 and 2 more"
+    );
+    let summary = &trial.run_until(DAY).ended[0].summary;
+    assert!(summary.ends_with("; behind 60, which failed"), "{summary}");
+}
+
+#[test]
+fn summary_names_the_rack_that_remains() {
+    let mut trial = Trial::new(&fleet(3_000, true));
+    let remaining: Vec<_> = rack(7).chain([505]).collect();
+    trial.fail(site(0).filter(|host| !remaining.contains(host)), None, MINUTE, Some(MINUTE));
+    trial.kill(remaining, MINUTE);
+    let summary = &trial.run_until(3 * MINUTE).replay.open()[0].summary;
+    assert!(summary.ends_with("; remaining: rack=7 and 505"), "{summary}");
+}

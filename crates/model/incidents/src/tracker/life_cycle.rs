@@ -19,6 +19,7 @@ mod monitors;
 pub mod paths;
 mod recovery;
 mod release;
+pub mod remainder;
 pub mod review;
 pub mod sharing;
 mod status;

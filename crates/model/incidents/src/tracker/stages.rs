@@ -23,7 +23,7 @@ use super::{
         ledger::Ledger,
         members,
         paths::Paths,
-        review,
+        remainder, review,
     },
     values::{Changes, Clock, Decision, Role, Step, Times, Topic, has, sort},
 };
@@ -117,6 +117,10 @@ impl Stages {
         // 5. Life cycle.
         dating::update(step, &mut self.ledger);
         checks::update(step, &mut self.ledger, &self.clocks);
+        remainder::note_parents(
+            KnownHosts::new(&self.inventory, &self.clocks),
+            &mut self.ledger.open,
+        );
         self.findings.step(step, &mut self.ledger);
         self.paths.step(step, &mut self.ledger, &self.clocks);
         self.ledger.publish(step)

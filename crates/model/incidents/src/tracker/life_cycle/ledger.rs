@@ -6,16 +6,15 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_fleet::Fleet;
 use probe_common::index::TargetIndex;
 
-use super::recovery;
+use super::{recovery, remainder};
 use crate::{
     Headline, Incident, Milestone, Pattern, summary_label,
     text::{self, Locale},
     tracker::{
         grouping::{Placement, limit},
-        thresholds::{CATCH_UP, FOLLOWER_DELAY, MAX_NAMES, MAX_VERDICT_WAIT},
+        thresholds::{CATCH_UP, FOLLOWER_DELAY, MAX_VERDICT_WAIT},
         values::{Changes, Clock, OpenIncident, Role, START, Step, Times},
     },
 };
@@ -254,7 +253,7 @@ impl Ledger {
                 continue;
             }
             show_changes(open, self.clock, time, &self.locale);
-            name_remaining(Arc::make_mut(&mut open.incident), step.view.fleet());
+            remainder::name(step, open);
             is_any_over |= open.is_over();
             if std::mem::take(&mut open.is_new) {
                 if !open.is_adopted && !step.view.has_peer_without_summaries() {
@@ -323,25 +322,6 @@ fn show_changes(open: &mut OpenIncident, clock: Clock, time: u64, locale: &Local
     locale.describe(incident, &open.detail, time);
     open.is_changed = false;
     open.shared = None;
-}
-
-/// Names the last few hosts of an outage that has shrunk.
-fn name_remaining(incident: &mut Incident, fleet: &Fleet) {
-    let is_few =
-        incident.affected < incident.peak && (1..=MAX_NAMES).contains(&incident.keys.len());
-    let name = |&key: &u64| Some(fleet.target(fleet.find_key(key)?)?.label().to_string());
-    if is_few
-        && incident.headline.is_outage_of_hosts()
-        && let Some(mut names) = incident.keys.iter().map(name).collect::<Option<Vec<_>>>()
-    {
-        // The monitors of a cluster number hosts differently, but must write the same text.
-        names.sort_unstable();
-        let names = text::names(names.into_iter(), MAX_NAMES);
-        // With fewer hosts than at its peak, the total of the page no longer holds.
-        let summary = incident.lasting_summary.take();
-        let summary = summary.as_ref().unwrap_or(&incident.summary);
-        incident.summary = format!("{summary}; remaining: {names}");
-    }
 }
 
 fn close(mut open: OpenIncident, time: u64, locale: &Locale) -> Arc<Incident> {
