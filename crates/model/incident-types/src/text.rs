@@ -207,20 +207,24 @@ impl Locale {
         }
         let subject = headline.subject();
         let is_as_paged = incident.timeline.len() <= 1 && incident.recovered.is_none();
+        let down = match headline.facts.tally {
+            Some([down, _]) if !headline.is_single() => down,
+            _ => headline.down,
+        };
         // Hosts often join before Prometheus sends the first page, which still needs the total.
         let has_total = is_as_paged
             || incident.recovered.is_none()
                 && !has_relapsed(incident)
-                && (headline.count..headline.down).contains(&count);
+                && (headline.count..down).contains(&count);
         let owner = headline.facts.owner.as_ref();
         let cause = match incident.check_as_cause() {
             Some(check) => format!("; {check}"),
             None => current_cause(incident, count),
         };
         if let Some(owner) = owner.filter(|_| has_total) {
-            let is_exact = is_as_paged || headline.down == headline.total;
+            let is_exact = is_as_paged || down == headline.total;
             let bound = if is_exact { "" } else { "at least " };
-            let down = number(headline.down);
+            let down = number(down);
             let total = hosts(headline.total);
             let state = state(incident, &format!("{bound}{down} of {total}"));
             let part = number(count.max(headline.count));

@@ -95,6 +95,11 @@ pub trait FleetView {
         false
     }
 
+    /// Returns whether a host in maintenance is down, or lacks one of these services.
+    fn is_out_in_window(&self, _host: TargetIndex, _services: &[&str]) -> bool {
+        false
+    }
+
     /// Returns why a host is unwatched, such as `tun0 is down`.
     fn obstacle(&self, host: TargetIndex) -> Option<CauseFacts> {
         Some(self.cause(host)?.facts())

@@ -13,7 +13,7 @@ use heartprobe_cluster::{faults::UNWATCHED_AFTER, outages::OutageBoard, page_url
 use heartprobe_fleet::{Class, Fleet};
 use heartprobe_incidents::{
     CrashLoop, Domains, Edge, Finding, FlapOutages, FleetView, HostCondition, IncidentKind,
-    Measurement, MeshFindings, ServiceFault, SharedMembers, Symptom, Timing,
+    Measurement, MeshFindings, ServiceFault, ServiceState, SharedMembers, Symptom, Timing,
 };
 use heartprobe_live::{
     maintenance::{MaintenanceWindows, window_of_host},
@@ -378,6 +378,15 @@ impl FleetView for LiveView<'_> {
                     && !self.is_second_address(host)
             }
         }
+    }
+
+    fn is_out_in_window(&self, host: TargetIndex, services: &[&str]) -> bool {
+        self.overview.verdict(host).state() == State::Dead
+            || self.overview.is_behind_dead_parent(host)
+            || self.faults_of(host).iter().any(|fault| {
+                matches!(fault.state, ServiceState::Dead | ServiceState::KnownDead)
+                    && services.contains(&&*fault.name)
+            })
     }
 
     fn obstacle(&self, host: TargetIndex) -> Option<CauseFacts> {
