@@ -143,6 +143,17 @@ pub fn is_cut_off_as_planned(overview: &Overview<'_>, class: ClassIndex) -> bool
     overview.fleet.cut_off_by(class, &state).is_some()
 }
 
+/// Returns whether each path to a class leads through a parent that has stopped answering during a
+/// timed window of its own, although it may not be `dead` yet.
+pub fn may_be_cut_off_as_planned(overview: &Overview<'_>, class: ClassIndex) -> bool {
+    let state = |parent| match overview.verdict(parent).state() {
+        State::Critical | State::Dead if has_timed_window(overview, parent) => ParentState::Down,
+        State::Critical | State::Unknown => ParentState::Unknown,
+        _ => ParentState::Alive,
+    };
+    !overview.maintenance.is_empty() && overview.fleet.cut_off_by(class, &state).is_some()
+}
+
 /// The verdicts on the hosts behind a parent.
 #[derive(Clone, Default)]
 struct Tally {

@@ -18,7 +18,7 @@ use heartprobe_incidents::{
 use heartprobe_live::{
     maintenance::{MaintenanceWindows, window_of_host},
     overview::Overview,
-    parent_windows::{ParentWindows, is_cut_off_as_planned},
+    parent_windows::{ParentWindows, is_cut_off_as_planned, may_be_cut_off_as_planned},
     snapshot::Live,
     verdicts::Verdict,
 };
@@ -324,7 +324,7 @@ impl FleetView for LiveView<'_> {
             return HostCondition::Maintenance;
         }
         let of = |kind, verdict| HostCondition::Symptom(self.symptom(kind, verdict));
-        match verdict.state() {
+        let condition = match verdict.state() {
             State::Dead => of(IncidentKind::Down, Some(verdict)),
             State::Unknown => match (self.overview.cut_off_by(host), verdict.bare_cause()) {
                 (Some(parent), _) if self.age(verdict) < self.wait_behind(parent, target.class) => {
@@ -359,7 +359,14 @@ impl FleetView for LiveView<'_> {
                 None => self.of_responsive(host, verdict),
             },
             State::Pending => HostCondition::Well,
+        };
+        // A window is about to cover the host, so no page for others may take it along.
+        if condition == HostCondition::Silent
+            && may_be_cut_off_as_planned(&self.overview, target.class)
+        {
+            return HostCondition::Unknown;
         }
+        condition
     }
 
     fn restart_time(&self, host: TargetIndex) -> Option<Duration> {
