@@ -5,6 +5,8 @@ use heartprobe_verdicts::{
     host::AGENT,
 };
 
+use probe_common::wire::BEAT_PORT;
+
 use crate::{IncidentFacts, Lack, text};
 
 /// How the cause of an incident begins. A cause is written once, so each must stay true.
@@ -45,6 +47,8 @@ pub struct Explanation {
     pub dead_services: Vec<String>,
     /// Whether heartbeats of most hosts arrive with an invalid signature.
     pub wrong_key: bool,
+    /// Whether its hosts answer pings, while no heartbeat of their agents arrives.
+    pub no_heartbeats: bool,
 }
 
 impl Opening {
@@ -126,6 +130,7 @@ impl Explanation {
             kind: self.opening.kind(),
             lack: (self.opening == Opening::NoneUp).then_some(Lack::NoneWorking),
             wrong_key: self.wrong_key || has_key,
+            no_heartbeats: self.no_heartbeats,
             named: is_named.then(|| label.clone()),
             explanation: Some(plain).filter(|plain| !plain.is_empty()),
             ..IncidentFacts::default()
@@ -145,6 +150,11 @@ impl Explanation {
     fn plain(&self, services: &str) -> [String; 2] {
         let verdict = self.verdict();
         let dead = match &self.dead_services[..] {
+            // Nothing is known about the services.
+            _ if self.no_heartbeats => format!(
+                "pings are answered, so check that the agent runs and that no firewall blocks its \
+                 heartbeats (UDP {BEAT_PORT} by default)"
+            ),
             [only] if only == AGENT && verdict == Some(&Cause::PortClosed) => {
                 let both = "the host is reachable, but its heartprobe agent is not running";
                 return [both.to_owned(), String::new()];

@@ -21,6 +21,9 @@ pub struct IncidentFacts {
     /// Whether heartbeats of its hosts arrived with an invalid signature.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub wrong_key: bool,
+    /// Whether its hosts answered pings, while no heartbeat of their agents arrived.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub no_heartbeats: bool,
     /// Whether it opened for a round-trip time far above the usual one, not for late replies or load.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub slower_than_usual: bool,

@@ -280,6 +280,13 @@ fn state(incident: &Incident, hosts: &str) -> String {
         (Some(_), 2..) if !hosts.is_empty() => "were ",
         (Some(_), _) => "was ",
     };
+    if headline.facts.no_heartbeats {
+        let verb = if verb.is_empty() { "arrive" } else { "arrived" };
+        // The total counts only the hosts that have an agent.
+        let agents = hosts.replacen(" host", " agent", 1);
+        let source = if hosts.is_empty() { "its agent" } else { &agents };
+        return format!("no heartbeats {verb} from {source}");
+    }
     let symptom = match (headline.kind, &headline.service) {
         (IncidentKind::Service, Some(service)) if !headline.is_single() => {
             let verb = if verb.is_empty() { "" } else { "was " };

@@ -286,3 +286,25 @@ fn relapse_whose_verdicts_are_seconds_apart_does_not_page() {
     hosts.run(400);
     assert_eq!(rules(&hosts.pages), [Rule::Half]);
 }
+
+#[test]
+fn blocked_heartbeats_of_a_site_are_one_page_that_counts_its_agents() {
+    let layout: ServiceLayout = |host| match host % 1_000 {
+        0 | 20 | 40 | 60 | 80 | 100 if host < 1_000 => ("web", &["agent", "app"]),
+        200 | 400 | 600 | 800 => ("db", &["agent", "postgres"]),
+        _ => ("other", &[]),
+    };
+    let mut hosts = TrackedHosts::new(2_000, layout);
+    for host in 0..1_000 {
+        layout(host).1.iter().for_each(|service| hosts.fail([host], service));
+    }
+    hosts.run(400);
+    let summaries: Vec<_> = hosts.pages.iter().map(|page| &*page.2).collect();
+    assert_eq!(
+        summaries,
+        [
+            "site=0: no heartbeats arrive from 10 of 10 agents since 00:00 UTC; pings are answered, so \
+          check that the agent runs and that no firewall blocks its heartbeats (UDP 4863 by default)"
+        ]
+    );
+}

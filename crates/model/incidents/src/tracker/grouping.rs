@@ -14,6 +14,7 @@ pub mod causes;
 pub mod degraded;
 mod draft;
 pub mod evidence;
+mod heartbeats;
 pub mod latecomers;
 pub mod limit;
 mod machines;

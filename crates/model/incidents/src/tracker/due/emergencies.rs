@@ -41,7 +41,10 @@ pub fn largest(facts: &Facts<'_>) -> Option<DueDomain> {
             emergencies.push((needs_stale, rank(&domain.tally.without_services()), number, None));
         }
         for found in census.service_emergencies(number, &[]) {
-            emergencies.push((false, rank(&found.tally), number, Some(&*found.service)));
+            // Hosts that answer show that their parent works, so a label names them if one can.
+            let (new, listed, is_other, name) = rank(&found.tally);
+            let rank = (new, if is_other { u32::MAX } else { listed }, is_other, name);
+            emergencies.push((false, rank, number, Some(&*found.service)));
         }
     }
     emergencies.sort_unstable();

@@ -12,7 +12,7 @@ use heartprobe_incident_types::explanation::{Explanation, Opening};
 use heartprobe_verdicts::cause::{Cause, CauseKind};
 use probe_common::index::TargetIndex;
 
-use super::parents;
+use super::{heartbeats, parents};
 use crate::{
     Headline, IncidentFacts, IncidentKind, IncidentScope, Measurement, Pattern, Rule, ServiceFault,
     Severity, text,
@@ -53,6 +53,9 @@ pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
     let total = match scope {
         IncidentScope::Target(_) => 1,
         IncidentScope::Other => 0,
+        _ if heartbeats::are_missing(facts, topic, hosts) => {
+            heartbeats::agents_in(facts, scope) + count - inside.len() as u32
+        }
         _ => domains.size(&extent) + count - inside.len() as u32 - replaced(facts, decision),
     };
     let count = if total > 1 { count.min(total) } else { count };
@@ -135,9 +138,14 @@ type Naming<'a> = &'a dyn Fn(TargetId) -> String;
 
 fn full_cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> (String, IncidentFacts) {
     let wrong_key = most_have(facts, &decision.hosts, Cause::has_wrong_key);
+    // The verdict on the only service of one host already says what is missing.
+    let has_verdict = decision.is_single() && decision.topic.service.is_some();
+    let no_heartbeats = !wrong_key
+        && !has_verdict
+        && heartbeats::are_missing(facts, &decision.topic, &decision.hosts);
     let write = |naming: Naming<'_>| {
         let (opening, dead_services) = cause_with_services(facts, decision, total, naming);
-        let explanation = Explanation { opening, dead_services, wrong_key };
+        let explanation = Explanation { opening, dead_services, wrong_key, no_heartbeats };
         explanation.write(MAX_NAMES)
     };
     let has_groups = Cell::new(false);

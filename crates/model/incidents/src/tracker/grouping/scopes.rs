@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use probe_common::index::TargetIndex;
 
-use super::machines;
+use super::{heartbeats, machines};
 use crate::{
     Headline, IncidentScope, Rule,
     search::{FailedScope, Question, search},
@@ -27,6 +27,9 @@ pub fn find(
         && bad.iter().all(|&host| domains.as_parent(host).is_none())
     {
         return (Vec::new(), bad.to_vec());
+    }
+    if let Some(blocked) = heartbeats::blocked_scope(facts, topic, bad) {
+        return (vec![blocked], Vec::new());
     }
     let ask = |explained: &[TargetIndex]| {
         let question = Question {

@@ -31,6 +31,7 @@ fn site(kind: IncidentKind, opening: Opening, dead_services: &[&str]) -> Inciden
         opening,
         dead_services: dead_services.iter().map(|&name| name.to_owned()).collect(),
         wrong_key: false,
+        no_heartbeats: false,
     };
     let (cause, facts) = explanation.write(8);
     let scope = IncidentScope::label("site", "fra");
