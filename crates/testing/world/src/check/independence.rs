@@ -117,7 +117,11 @@ impl Comparison {
             page.notice.affected > 1
                 && 2 * (again & page.hosts).count_ones() <= page.notice.affected
         };
+        // Alone, stragglers are a fault of their own, whose page must precede the later faults.
+        let has_stragglers = alone.events.iter().any(|event| event.start == first.start);
+        let deadline = first.start + DETECTION + alone.settings.incident_after.unwrap_or(0);
         is_outage(first.fault)
+            && (!has_stragglers || deadline <= *start)
             && first.end() + DETECTION <= *start
             && with_children(first.hosts) & !paged == 0
             && pages.iter().all(is_no_relapse)

@@ -194,12 +194,13 @@ pub fn fault_follows_a_shared_outage(story: &mut Story<'_>) {
         (Fault::PowerOff, ALL),
         (Fault::StopPostgres, *DATABASES),
     ]);
-    let end = story.add(fault, scope, (40, 70)).end();
+    let wait = story.settings.incident_after.unwrap_or(0);
+    let end = story.add(fault, scope, (40 + wait, 70 + wait)).end();
     let others = scope & !rack & !*SWITCHES;
     let count = story.dice.pick(&[0, 1, if scope == ALL { 12 } else { 2 }]);
     let stragglers = (0..count).fold(0, |all, _| all | story.one_of(others));
     if stragglers != 0 {
-        story.add(fault, stragglers, (420, 440));
+        story.add(fault, stragglers, (420 + wait, 440 + wait));
     }
     story.now = end;
     story.wait(25, 40);
