@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{
     fleet::{fleet, rack, site},
     messy::{DAY, MINUTE, Trial},
-    routine::changed,
+    routine::{changed, with_incident_after},
     world::World,
 };
 use crate::{IncidentKind, PagingState, Rule};
@@ -135,4 +135,32 @@ fn summary_names_the_rack_that_remains() {
     trial.kill(remaining, MINUTE);
     let summary = &trial.run_until(3 * MINUTE).replay.open()[0].summary;
     assert!(summary.ends_with("; remaining: rack=7 and 505"), "{summary}");
+}
+
+#[test]
+fn later_blip_does_not_hide_the_death_of_a_released_host() {
+    // The blip ends before any verdict or after all, and begins after the death or with it.
+    for (death, length) in [(200, 10), (260, 10), (200, 30)] {
+        let mut trial = Trial::new(&with_incident_after(&fleet(400, false), 2 * MINUTE));
+        trial.fail(rack(3), None, MINUTE, Some(30));
+        trial.kill([65], death);
+        trial.fail(rack(3).filter(|&host| host != 65), None, 260, Some(length));
+        let [_, (time, page)] = &trial.run_until(DAY).opened[..] else {
+            panic!("{:?}", trial.pages());
+        };
+        assert_eq!(page.headline.scope_text(), "target=all/65");
+        assert!(*time <= death + 2 * MINUTE + 20, "{time} after a death at {death}");
+    }
+}
+
+#[test]
+fn rack_that_flaps_is_one_incident_however_short_its_outages_are() {
+    for length in 6..20 {
+        let mut trial = Trial::new(&fleet(400, false));
+        trial.fail(rack(3), None, MINUTE, Some(30));
+        for round in 0..5 {
+            trial.fail(rack(3), None, 2 * MINUTE + 41 * round, Some(length));
+        }
+        assert_eq!(trial.run_until(DAY).pages().len(), 1, "{length} s");
+    }
 }

@@ -31,6 +31,8 @@ pub const MAX_UNJUDGED_LISTINGS: u8 = 3;
 pub const PROBE_AFTERMATH: Duration = Duration::from_mins(2);
 /// A host that answers again is released after this time, even if a service has no verdict.
 pub const STARTING: Duration = Duration::from_mins(1);
+/// A released host whose verdict precedes a relapse by more than this has failed by itself.
+pub const RELAPSE_SPREAD: Duration = Duration::from_secs(20);
 
 // Gathering the verdicts of one outage.
 

@@ -1,6 +1,6 @@
 //! Reviews the incidents whose members are whole groups.
 
-use std::{cell::LazyCell, sync::Arc};
+use std::{cell::LazyCell, sync::Arc, time::Duration};
 
 use foldhash::HashSet;
 use heartprobe_fleet::Group;
@@ -110,8 +110,10 @@ pub fn review(
                 .iter()
                 .any(|theirs| theirs.groups.iter().any(is_foreign));
         let linger = if is_needed { RETENTION } else { step.settings.resolve_after };
-        let refreshed =
-            release::refresh(open, now, linger, |_, member| match groups.short.get(&member.key) {
+        // A group is short without a verdict to wait for.
+        let age = |_| Some(Duration::ZERO);
+        let refreshed = release::refresh(open, now, linger, age, |_, member| {
+            match groups.short.get(&member.key) {
                 Some(shortage)
                     if shortage.due.is_some()
                         && !step.view.excuses(shortage.key, &shortage.labels) =>
@@ -120,7 +122,8 @@ pub fn review(
                 }
                 None if needing_hosts.contains(&member.key) => Status::Well,
                 _ => Status::Withdrawn,
-            });
+            }
+        });
         released.extend(refreshed.released);
         has_left |= open.members.len() < before;
         let short = groups.failing_in(open);

@@ -87,7 +87,9 @@ fn update_members(
     let services = std::mem::take(&mut open.services);
     let mut elsewhere = None;
     let mut has_doubts = false;
-    let refreshed = release::refresh(open, now, step.settings.resolve_after, |subject, member| {
+    let linger = step.settings.resolve_after;
+    let verdict_age = |subject| status::verdict_age(known, step, headline, subject);
+    let refreshed = release::refresh(open, now, linger, verdict_age, |subject, member| {
         let MemberId::Host(host) = subject else {
             let peers = elsewhere.get_or_insert_with(|| PeerStatus::new(step, &headline.id));
             return peers

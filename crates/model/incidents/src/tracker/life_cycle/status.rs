@@ -1,5 +1,7 @@
 //! Says whether a member still fails, has recovered, or needs another incident.
 
+use std::time::Duration;
+
 use heartprobe_fleet::Group;
 use heartprobe_verdicts::host::AGENT;
 use probe_common::index::TargetIndex;
@@ -10,7 +12,7 @@ use crate::{
         clocks::{host::HostState, known::KnownHosts},
         due::{elastic, groups::Groups},
         thresholds::STARTING,
-        values::{Clock, Member, Past, Status, Step, Topic},
+        values::{Clock, Member, MemberId, Past, Status, Step, Topic},
     },
 };
 
@@ -178,6 +180,21 @@ pub fn unless_starting(
         && member.well_since.is_none_or(|since| clock < since + STARTING)
         && is_in_doubt();
     if is_starting { Status::Starting } else { status }
+}
+
+/// Returns the age of the verdict by which a failing member has the symptom of its incident.
+pub fn verdict_age(
+    known: KnownHosts<'_>,
+    step: &Step<'_>,
+    headline: &Headline,
+    subject: MemberId,
+) -> Option<Duration> {
+    let MemberId::Host(host) = subject else {
+        return Some(Duration::ZERO);
+    };
+    let symptom = known.clocks.symptom(host)?;
+    let is_unknown = symptom.kind == IncidentKind::Unwatched && symptom.kind != headline.kind;
+    (!is_unknown).then(|| step.age_of(symptom.since))
 }
 
 /// A removed host keeps its page open while its group lacks working hosts, or rule 3 counts it.

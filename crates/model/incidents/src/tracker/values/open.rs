@@ -124,6 +124,8 @@ pub struct OpenIncident {
     pub is_adopted: bool,
     /// Whether nearly all members have been well since the last time that most were down.
     pub has_ebbed: bool,
+    /// Until when it covers the released members that fell silent together with most others.
+    pub cover_end: Clock,
     /// When a timer of it expires.
     pub next_review: Option<Clock>,
     /// Since when at most half as many members are affected as at its peak.
@@ -168,6 +170,7 @@ impl OpenIncident {
             opened: START,
             is_adopted: false,
             has_ebbed: false,
+            cover_end: Clock::ZERO,
             next_review: None,
             recovered: None,
             uneven_since: None,
