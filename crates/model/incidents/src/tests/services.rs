@@ -308,3 +308,18 @@ fn blocked_heartbeats_of_a_site_are_one_page_that_counts_its_agents() {
         ]
     );
 }
+
+#[test]
+fn service_that_stays_dead_when_its_host_is_heard_again_pages_without_the_service_agent() {
+    for count in [1, 6] {
+        let mut hosts = TrackedHosts::new(count, WEB);
+        hosts.fail(0..count, "app");
+        hosts.fail(0..count, "logship");
+        hosts.run(200);
+        hosts.begin();
+        hosts.set(0..count, "logship", None);
+        hosts.run(900);
+        let [(300..315, _, summary)] = &hosts.pages[..] else { panic!("{:?}", hosts.pages) };
+        assert!(summary.contains("app") && !summary.contains("logship"), "{summary}");
+    }
+}

@@ -119,7 +119,13 @@ pub fn of_services(
         return None;
     }
     let state = known.clocks.get(host)?;
-    let is_agent_back = named.iter().any(|name| name == AGENT) && !state.services.is_dead(AGENT);
+    let is_named = |service: &str| named.iter().any(|name| name == service);
+    let is_agent_back = is_named(AGENT) && !state.services.is_dead(AGENT);
+    // Without the service `agent`, blocked heartbeats show in the death of all services.
+    let is_heard_again = || {
+        let names = || known.fleet.services_of(host).map(|(_, service)| &*service.name);
+        !is_named(AGENT) && names().all(is_named) && names().any(|name| state.services.works(name))
+    };
     let kind =
         known.clocks.symptom(host).map(|symptom| symptom.kind).filter(|kind| kind.is_of_services());
     match (state.services.status(named)?, kind) {
@@ -128,11 +134,13 @@ pub fn of_services(
         {
             Some(Status::Unannounced)
         }
-        // While the agent was silent, nobody could know that another service had failed by itself.
-        // Without a failed check, that service may only have yet to be heard.
-        (Status::Failing, Some(_)) if is_agent_back && state.lacks_only_services() => {
+        // While no heartbeat arrived, nobody could know that a service had failed by itself. Unless
+        // a returned agent reports that, the service may only be the last to recover.
+        (Status::Failing, Some(_))
+            if state.lacks_only_services() && (is_agent_back || is_heard_again()) =>
+        {
             let has_reason = step.view.failed_checks(host).is_some_and(|checks| !checks.is_empty());
-            Some(if has_reason {
+            Some(if is_agent_back && has_reason {
                 Status::Unannounced
             } else {
                 Status::LessSevere { is_affected: true }

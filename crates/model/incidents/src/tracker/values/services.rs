@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use heartprobe_verdicts::host::AGENT;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
@@ -210,6 +209,10 @@ impl ServiceClocks {
         self.get(name).is_some_and(ServiceClock::is_dead)
     }
 
+    pub fn works(&self, name: &str) -> bool {
+        self.get(name).is_none_or(|service| service.state.is_none())
+    }
+
     pub fn dead(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter(|service| service.is_dead()).map(|service| &*service.name)
     }
@@ -322,10 +325,7 @@ impl ServiceClocks {
             if named.iter().any(|name| {
                 self.get(name).is_some_and(|service| service.is_dead() && !is_new(service))
             }) {
-                // The agent stays, because its silence is why the page has named the others.
-                named.retain(|name| {
-                    self.get(name).map_or(name == AGENT, |service| !is_new(service))
-                });
+                named.retain(|name| !self.get(name).is_some_and(is_new));
             }
         }
     }
