@@ -18,6 +18,10 @@ pub struct IncidentFacts {
     /// What a group lacks, if the incident says that too few of its hosts work.
     #[serde(deserialize_with = "or_default", skip_serializing_if = "Option::is_none")]
     pub lack: Option<Lack>,
+    /// Whether its groups lack only services that have paged. It then starts no command with
+    /// `groups` or `labels`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub only_services: bool,
     /// Whether heartbeats of its hosts arrived with an invalid signature.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub wrong_key: bool,

@@ -138,8 +138,8 @@ impl ActionRule {
         let scope = &self.scope;
         let headline = &incident.headline;
         if self.follows_hosts() {
-            // No host has failed.
-            if headline.is_scaled_to_zero() {
+            // No host has failed, or the page of its service has started the command.
+            if headline.is_scaled_to_zero() || headline.facts.only_services {
                 return false;
             }
         } else if headline.kind == IncidentKind::Unwatched && incident.groups.is_empty() {

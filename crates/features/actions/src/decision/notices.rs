@@ -412,6 +412,18 @@ mod tests {
     }
 
     #[test]
+    fn group_that_lacks_only_services_starts_a_pager_but_no_second_failover() {
+        let mut page = incident("a");
+        page.groups = ["web".to_owned()].into();
+        let mut failover = ActionRule::pager("failover");
+        failover.scope.groups = vec!["web".into()];
+        assert!(failover.covers(&Severity::ALL, &page));
+        page.headline.facts.only_services = true;
+        assert!(!failover.covers(&Severity::ALL, &page));
+        assert!(ActionRule::pager("sms").covers(&Severity::ALL, &page));
+    }
+
+    #[test]
     fn group_that_scales_to_zero_starts_a_pager_but_no_failover() {
         use heartprobe_incidents::{Headline, IncidentScope, Lack, Rule};
 

@@ -154,6 +154,7 @@ fn group_pages_if_it_loses_the_last_host_of_a_service() {
         hosts.run(400);
     });
     assert_eq!(rules(&pages), [Rule::Deadline, Rule::NoneUp]);
+    assert!(pages[1].2.starts_with("group=web: app down on all remaining hosts,"), "{pages:?}");
 }
 
 #[test]

@@ -54,6 +54,8 @@ pub struct Shortage {
     pub labels: BTreeMap<String, String>,
     pub working: u32,
     pub hosts: Headcount,
+    /// The services that no host has any more, if hosts that lack only some services remain.
+    pub lost_services: Vec<String>,
     /// Whether maintenance covers the group as such, whatever hosts it lists.
     has_window: bool,
     /// Whether maintenance accounts for the hosts that have no page.
@@ -216,6 +218,12 @@ impl Groups {
         if !is_elastic && memory.is_none_or(|memory| memory.lost_services.is_empty()) {
             up += counts.tally.count_by_service(&[Announced]);
         }
+        let lost_services = match memory {
+            Some(memory) if !is_elastic && counts.tally.count_by_service(&[Announced]) > 0 => {
+                memory.lost_services.iter().cloned().collect()
+            }
+            _ => Vec::new(),
+        };
         let labels = if up < needed { labels_of(group) } else { BTreeMap::new() };
         let has_window = up < needed && step.view.excuses(key, &labels);
         if is_elastic && up + hosts.maintained < needed && !has_window {
@@ -267,6 +275,7 @@ impl Groups {
             labels,
             working,
             hosts,
+            lost_services,
             has_window,
             has_maintenance,
             is_announced: is_counted

@@ -36,6 +36,11 @@ pub fn lack(short: &[&Shortage], has_left_healthy: bool) -> Lack {
     }
 }
 
+/// Returns whether these groups have hosts that answer, but have lost the last one with a service.
+pub fn lacks_only_services(short: &[&Shortage]) -> bool {
+    short.iter().all(|shortage| !shortage.lost_services.is_empty())
+}
+
 /// Says what some groups lack. The scope names a group that `is_lone`.
 pub fn describe(
     census: &Census,
@@ -47,6 +52,11 @@ pub fn describe(
     let listed = short.iter().map(|shortage| census[shortage.domain].listed()).sum();
     let state = match lack(short, false) {
         _ if listed == 0 => "no host is listed",
+        _ if is_lone && lacks_only_services(short) => {
+            let services = text::names(first.lost_services.iter().cloned(), MAX_NAMES);
+            &format!("{services} down on all remaining hosts")
+        }
+        _ if lacks_only_services(short) => "a service works on no host",
         _ if is_lone => {
             &format!("{} of {} working", text::number(first.working), text::hosts(listed))
         }

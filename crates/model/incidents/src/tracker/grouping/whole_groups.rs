@@ -182,6 +182,7 @@ fn headline(facts: &Facts<'_>, groups: &[ShortGroup], has_room: bool) -> Headlin
         cause: shortages::describe(facts.census, &short, is_lone, first.has_left_healthy),
         facts: IncidentFacts {
             lack: Some(shortages::lack(&short, first.has_left_healthy)),
+            only_services: shortages::lacks_only_services(&short),
             ..IncidentFacts::default()
         },
         labels,
