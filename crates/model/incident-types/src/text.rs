@@ -207,10 +207,7 @@ impl Locale {
         }
         let subject = headline.subject();
         let is_as_paged = incident.timeline.len() <= 1 && incident.recovered.is_none();
-        let down = match headline.facts.tally {
-            Some([down, _]) if !headline.is_single() => down,
-            _ => headline.down,
-        };
+        let down = headline.down_with_excused();
         // Hosts often join before Prometheus sends the first page, which still needs the total.
         let has_total = is_as_paged
             || incident.recovered.is_none()
@@ -427,6 +424,14 @@ impl Headline {
     /// Returns its scope for people.
     pub fn subject(&self) -> String {
         subject(&self.scope_text(), self.facts.ambiguous)
+    }
+
+    /// Returns `down` with the hosts that were down in maintenance.
+    pub const fn down_with_excused(&self) -> u32 {
+        match self.facts.tally {
+            Some([down, _]) if !self.is_single() => down,
+            _ => self.down,
+        }
     }
 
     /// Adds how many hosts of the scope are down in all. For one host that is its group.

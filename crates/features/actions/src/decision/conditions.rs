@@ -197,7 +197,7 @@ impl ActionRule {
         let headline = &incident.headline;
         let affected = incident.affected;
         let has_halved = affected > 0 && 2 * affected <= reported;
-        let down_before = headline.down.saturating_sub(headline.count);
+        let down_before = headline.down_with_excused().saturating_sub(headline.count);
         let has_all =
             (reported + down_before + 1..=affected + down_before).contains(&headline.total);
         affected >= 2 * reported || (has_halved || has_all) && !self.follows_hosts()

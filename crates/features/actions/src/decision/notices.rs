@@ -338,7 +338,10 @@ mod tests {
                 let mut incident = Incident { affected, ..incident("a") };
                 incident.headline.total = 12;
                 incident.headline.count = 9;
-                incident.headline.down = 9 + down_before;
+                incident.headline.scope = heartprobe_incidents::IncidentScope::Fleet;
+                // That host is in a window.
+                incident.headline.down = 9;
+                incident.headline.add_total(9 + down_before, 12);
                 trial.board.publish(vec![incident.into()], Vec::new());
                 trial.run(10).join(", ")
             });
