@@ -201,9 +201,9 @@ impl DeadlineSubject {
 /// Returns whether a page may cover a host that last `worked` at that time. After the outage of the
 /// page, it covers only a relapse of more than half of its hosts.
 fn covers(alert: &Alert<'_>, truth: &Truth<'_>, worked: Seconds, now: Seconds) -> bool {
-    let failing = || {
-        let since = worked.saturating_sub(DETECTION);
-        alert.hosts & truth.ever(since..=now, |facts| alert.may_have_symptom(facts))
+    let is_relapse = |time| {
+        let failing = truth.ever(before(time, DETECTION), |facts| alert.may_have_symptom(facts));
+        2 * (alert.hosts & failing).count_ones() > alert.notice.affected
     };
-    worked <= alert.written + LATECOMER || 2 * failing().count_ones() > alert.notice.affected
+    worked <= alert.written + LATECOMER || (worked..=now).any(is_relapse)
 }
