@@ -61,9 +61,9 @@ pub struct PingArgs {
     #[arg(short, long, value_name = "DURATION", default_value = "1s", value_parser = interval)]
     interval: Duration,
 
-    /// How long to wait for a pong, at most 4s, or 1m with --tcp and --http
-    #[arg(short, long, value_name = "DURATION", default_value = "1s", value_parser = timeout)]
-    timeout: Duration,
+    /// How long to wait for a pong, at most 4s, or 1m with --tcp and --http [default: 1s, or 5s with --http]
+    #[arg(short, long, value_name = "DURATION", value_parser = timeout)]
+    timeout: Option<Duration>,
 
     /// Ping by ICMP, which needs no reflector
     #[arg(long, group = "probe")]
@@ -122,7 +122,7 @@ impl PingArgs {
             Ok(checked) => checked,
             Err(error) => return Ok(refuse(&error)),
         };
-        let pace = PingPace { count: self.count, interval: self.interval, timeout: self.timeout };
+        let pace = PingPace { count: self.count, interval: self.interval, timeout: self.timeout() };
         if self.flags.is_connection() {
             let connector = Connector {
                 hosts,
@@ -139,15 +139,23 @@ impl PingArgs {
         runtime()?.block_on(ping(pinger))
     }
 
+    /// Returns the timeout. A server that the monitor's defaults call `up` must not fail here.
+    fn timeout(&self) -> Duration {
+        let shortest = Duration::from_secs(1);
+        let usual = if self.flags.http { Duration::from_secs(5) } else { shortest };
+        let longest = self.interval.saturating_mul(MAX_IN_FLIGHT).max(shortest);
+        self.timeout.unwrap_or(usual.min(longest))
+    }
+
     /// Returns the hosts, the key and how pings leave, if the arguments are valid.
     fn check(&self) -> anyhow::Result<(Vec<PingedHost>, Key, Via)> {
         let probe = if self.flags.is_connection() { Probe::Tcp } else { Probe::Heartprobe };
         anyhow::ensure!(
-            self.timeout <= probe.max_timeout(),
+            self.timeout() <= probe.max_timeout(),
             "--timeout must be at most 4s, or 1m with --tcp and --http"
         );
         anyhow::ensure!(
-            self.timeout <= self.interval.saturating_mul(MAX_IN_FLIGHT),
+            self.timeout() <= self.interval.saturating_mul(MAX_IN_FLIGHT),
             "no more than {MAX_IN_FLIGHT} pings to a host can be in flight: make --interval longer or --timeout shorter"
         );
         let http =

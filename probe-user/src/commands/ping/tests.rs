@@ -61,6 +61,14 @@ fn line(words: &[&str]) -> Result<PingArgs, clap::Error> {
     PrintedLine::try_parse_from(["ping"].iter().chain(words)).map(|line| line.args)
 }
 
+#[test]
+fn requests_get_the_monitors_timeout_if_the_interval_allows_it() {
+    for (flags, seconds) in [("", 1), ("--http", 5), ("--http -t2s", 2), ("--http -i50ms", 3)] {
+        let words: Vec<_> = flags.split_whitespace().chain(["192.0.2.1"]).collect();
+        assert_eq!(line(&words).unwrap().timeout(), Duration::from_secs(seconds), "{flags}");
+    }
+}
+
 fn pinger(to: &[SocketAddr], count: u32, timeout: Duration) -> Pinger<Output> {
     pinger_with(KEY, to, count, timeout)
 }
