@@ -27,7 +27,7 @@ static SECRETS: LazyLock<[(Regex, &str); 5]> = LazyLock::new(|| {
 static SECRET_HEADING: LazyLock<Regex> = LazyLock::new(|| {
     let parts = "passw|passphrase|passcode|pwd|secret|token|credential|community\
         |(api|access|private|priv|ssh|auth|licen[cs]e|product|recovery|shared).?key|(root|admin)(pass|pw)\
-        |kennwort|mot.de.passe|contrase|palavra.passe|wachtwoord|lösenord|passord|adgangskode|salasana\
+        |kennwort|zugangsdaten|mot.de.passe|contrase|palavra.passe|wachtwoord|lösenord|passord|adgangskode|salasana\
         |has[łl]o|jelsz|lozinka|[şs]ifre|kata.sandi|mật.khẩu";
     let words = "pass|pw|psk|pin|mdp|senhas?|clave|parol[aă]?|heslo|geslo";
     let snmp = r"^snmp([\W_]*(v?[123]c?|r[ow]|string|key|auth|priv))*[\W_]*$";

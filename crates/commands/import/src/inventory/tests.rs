@@ -58,6 +58,7 @@ fn secrets_become_neither_labels_nor_comments() {
         "SNMP community",
         "ApiKey",
         "Senha",
+        "Zugangsdaten",
         "SNMP",
         "snmp_ro",
         "SNMP_RW",
