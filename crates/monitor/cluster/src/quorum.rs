@@ -269,10 +269,11 @@ impl VoteCount {
     }
 
     /// Returns whether the heartbeats of such a service may go to a monitor that cannot say so.
+    /// The successor of an only observer has never heard any service, so that tells nothing.
     fn may_beat_elsewhere(self, rules: VotingRules) -> bool {
         let have_all_voted = self.heard >= rules.monitors
             && self.never_heard >= rules.observers.max(self.of(&State::ALL));
-        self.is_never_heard() && !have_all_voted
+        rules.observers > 1 && self.is_never_heard() && !have_all_voted
     }
 
     /// Returns the verdict of the cluster on a service: beats are signed, so it lives if one monitor receives them, unless
