@@ -1,5 +1,5 @@
-//! Keeps the most common reason of an incident's failed checks up to date. The reason is only in
-//! the sentence, so it changes no label and decides nothing.
+//! Keeps the most common reason of an incident's failed checks up to date. A later reason is only
+//! in the sentence, so it changes no label and decides nothing.
 
 use std::{cmp::Reverse, time::Duration};
 
@@ -11,7 +11,7 @@ use crate::{
     IncidentKind, Pattern, ServiceFault,
     tracker::{
         clocks::Clocks,
-        values::{Clock, OpenIncident, ServiceClock, Step, Times},
+        values::{Clock, OpenIncident, ServiceClock, Step, Times, class_of},
     },
 };
 
@@ -33,7 +33,7 @@ pub fn update(step: &Step<'_>, ledger: &mut Ledger, clocks: &Clocks) {
     for open in &mut ledger.open {
         let headline = open.headline();
         let may_have_checks = match headline.kind {
-            IncidentKind::Zombie | IncidentKind::Service => true,
+            IncidentKind::Down | IncidentKind::Zombie | IncidentKind::Service => true,
             IncidentKind::Flapping => open.incident.crash_loop.is_some(),
             _ => false,
         };
@@ -73,6 +73,11 @@ fn of_member(
     clocks: &Clocks,
     host: TargetIndex,
 ) -> Option<Vec<FailedCheck>> {
+    // Only a host without pings can be down because of a check.
+    let is_pinged = class_of(step.view.fleet(), host).is_some_and(|class| class.pinged);
+    if open.headline().kind == IncidentKind::Down && is_pinged {
+        return None;
+    }
     let is_flapping = open.headline().kind == IncidentKind::Flapping;
     let named = match open.incident.crash_loop.as_ref().filter(|_| is_flapping) {
         Some(crashes) => std::slice::from_ref(&crashes.service),
