@@ -33,3 +33,12 @@ pub mod permission;
 pub mod selection;
 pub mod silence;
 pub mod standing;
+
+use std::time::Duration;
+
+/// The maximum delay until rules see a verdict.
+const MARGIN: Duration = Duration::from_secs(1);
+
+/// The longest time that a rule waits for a beat after a gap. A daily backup is unlikely to have beaten during the gap, and the
+/// news of its death must not wait for a day.
+const MAX_BEAT: Duration = Duration::from_mins(1);

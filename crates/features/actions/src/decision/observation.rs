@@ -20,14 +20,7 @@ use heartprobe_verdicts::{
 };
 use probe_common::index::TargetIndex;
 
-use super::silence::GroupSilence;
-
-/// The maximum delay until rules see a verdict.
-pub(super) const MARGIN: Duration = Duration::from_secs(1);
-
-/// The longest time that a rule waits for a beat after a gap. A daily backup is unlikely to have beaten during the gap, and the
-/// news of its death must not wait for a day.
-pub(super) const MAX_BEAT: Duration = Duration::from_mins(1);
+use super::{MARGIN, MAX_BEAT, silence::GroupSilence};
 
 /// Since when the monitor has observed the targets of its newest fleet.
 #[derive(Debug, Default)]

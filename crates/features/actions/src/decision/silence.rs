@@ -17,7 +17,7 @@ use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{cause::Cause, host::AGENT, verdict::State};
 use probe_common::index::TargetIndex;
 
-use super::observation::{MARGIN, MAX_BEAT};
+use super::{MARGIN, MAX_BEAT};
 
 /// What the answer of a host is, from the one that says least about the monitor's pings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
