@@ -396,7 +396,7 @@ fn url_of_a_job_is_printed_while_a_discovery_source_is_down() {
     let net = Net::new();
     let files = folder();
     write_secrets(files.path());
-    let config = "jobs: [{name: backup, every: 1h, token_file: uuid}]\ngroups: [{name: web, http_sd_configs: [{url: 'http://127.0.0.1:8099/'}]}]";
+    let config = "keys: none\njobs: [{name: backup, every: 1h, token_file: uuid}]\ngroups: [{name: web, http_sd_configs: [{url: 'http://127.0.0.1:8099/'}]}]";
     fs::write(files.path().join("heartprobe.yml"), config).unwrap();
     assert_eq!(path_of(&net.monitor, files.path(), "backup"), format!("/{UUID}"));
 }

@@ -222,7 +222,7 @@ fn invalid_options_and_missing_tools_are_reported() {
     let config = run(&["--targets", "5", "--with", "engine: socket", "--print-config"]);
     assert!(config.status.success());
     let config = String::from_utf8(config.stdout).unwrap();
-    assert!(config.starts_with("engine: socket\ndefaults: {interval: 1s"), "{config}");
+    assert!(config.starts_with("engine: socket\nkeys: none\ndefaults: {interval: 1s"), "{config}");
 }
 
 #[test]
