@@ -10,9 +10,9 @@ use probe_common::index::TargetIndex;
 
 use super::recovery;
 use crate::{
-    Pattern,
+    IncidentKind, Pattern,
     tracker::{
-        thresholds::{MAX_VERDICT_WAIT, RELAPSE_SPREAD},
+        thresholds::{MAX_VERDICT_WAIT, MIN_SHARED_HOSTS, RELAPSE_SPREAD},
         values::{Claim, Clock, Member, MemberId, OpenIncident, Status},
     },
 };
@@ -45,6 +45,10 @@ pub fn refresh(
     // The first test saves looking up each host of a dead site.
     let is_relapse = failing().any(|((_, member), _)| member.is_released)
         && is_most(failing().filter(|((subject, _), _)| verdict_age(**subject).is_some()).count());
+    // Pings that were lost in the old fault can make a few hosts lossy once more.
+    let is_echo = open.headline().kind == IncidentKind::Loss
+        && failing().filter(|((_, member), _)| member.is_released).count()
+            < MIN_SHARED_HOSTS as usize;
     open.cover_end =
         if may_relapse { Clock::MAX } else { open.cover_end.min(clock + MAX_VERDICT_WAIT) };
     let is_ticket = open.headline().pattern != Pattern::Outage;
@@ -66,7 +70,8 @@ pub fn refresh(
             Status::Failing if member.is_released => {
                 let has_failed_alone =
                     member.claim == Claim::Leaving && verdict_age(subject) > Some(RELAPSE_SPREAD);
-                let is_covered = may_relapse || member.is_affected && clock < open.cover_end;
+                let is_covered =
+                    may_relapse || is_echo || member.is_affected && clock < open.cover_end;
                 if has_failed_alone || !is_covered {
                     *status = Status::Unannounced;
                     open.is_changed |= std::mem::take(&mut member.is_affected);
@@ -85,7 +90,7 @@ pub fn refresh(
     let next = |_, _: &Member| statuses.next().expect("each member has a status");
     let touched = recovery::refresh(open, now, linger, next);
     let is_undecided = |member: &Member| member.is_released && member.was_failing;
-    if !may_relapse && open.members.values().any(is_undecided) {
+    if !may_relapse && !is_echo && open.members.values().any(is_undecided) {
         open.review_at(open.cover_end);
     }
     Refreshed { touched, released }
