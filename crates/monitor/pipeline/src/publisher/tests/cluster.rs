@@ -159,7 +159,12 @@ fn silence_of_others_does_not_make_a_new_target_up() {
     }
     assert_eq!(first.verdicts()[0], State::Pending);
     // They have had time to say that they do not have it.
-    let now = clock::monotonic();
+    let now = clock::monotonic() + std::time::Duration::from_secs(3);
+    for from in [1, 2] {
+        let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
+        let empty = PeerMessage::Ballot { from, ballot: Ballot::default(), at: now, permit };
+        first.publisher.cluster.as_mut().unwrap().receive(empty, now);
+    }
     first.publisher.last_run.until = now;
     first.publisher.end_restored(now);
     let events = std::iter::from_fn(|| events.try_recv().ok());
