@@ -190,6 +190,9 @@ mod tests {
             (json!({"state": "excused"}), "No page for now: why."),
         ] {
             paging["reason"] = "why".into();
+            if paging["deliveries"].is_null() {
+                paging["deliveries"] = json!([]);
+            }
             let paging: PagingReport = from_value(paging).unwrap();
             assert_eq!(paging.sentence(str::to_owned), expected);
         }
