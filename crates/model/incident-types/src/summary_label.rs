@@ -32,7 +32,7 @@ fn without_markup(text: &[char], at: usize) -> char {
         '~' => '∼',
         '|' => '¦',
         '`' => '\'',
-        // Names such as `pg_isready` are no markup, and people copy them.
+        // Names such as `pg_isready` are not markup, and people copy them.
         '_' if !is_in_word => '＿',
         // A link in Markdown.
         '(' if before == Some(&']') => '（',

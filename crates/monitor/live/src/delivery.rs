@@ -17,7 +17,7 @@ pub struct Delivery {
 pub enum DeliveryState {
     /// Every attempt so far has failed, or the receiver has refused the message.
     Failed,
-    /// An operator holds the actions, and the rule is no pager.
+    /// An operator holds the actions, and the rule is not a pager.
     Held,
     /// The message is not due yet, is queued, or is under way.
     Pending,

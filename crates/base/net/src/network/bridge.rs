@@ -2,7 +2,7 @@
 //!
 //! Usually one port is a NIC, a bond or a VLAN, and that is the uplink. Among several such ports,
 //! or among veths if there is none, the forwarding table decides. A port that leads to a single
-//! host is no uplink: its failure is the death of that host.
+//! host is not an uplink: its failure is the death of that host.
 
 use std::{collections::HashMap, io, net::IpAddr};
 

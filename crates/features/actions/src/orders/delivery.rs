@@ -16,7 +16,7 @@ use crate::{kinds::haproxy::ServerStates, orders::shared_orders::AdminState};
 /// How many characters of a response are quoted.
 const QUOTED: usize = 200;
 
-/// A shorter word of a URL, such as `v2`, is no secret, and would be found in ordinary words.
+/// A shorter word of a URL, such as `v2`, is not secret, and would occur in ordinary words.
 const MIN_SECRET: usize = 4;
 
 /// What attempts find out about the receiver.

@@ -98,7 +98,7 @@ impl Comparison {
     }
 
     /// Returns whether the first fault is a shared outage whose hosts work again before the later
-    /// faults begin, and these are no relapse. Stragglers, which failed with it, and restarts of
+    /// faults begin, which are not a relapse. Stragglers, which failed with it, and restarts of
     /// monitors are in both plays.
     fn follows_outage(&self, pages: &[Alert<'_>]) -> bool {
         let Self { first, alone, start } = self;
