@@ -1,5 +1,7 @@
 //! The files of the history: a new one begins whenever the last one is full, and the oldest are removed when there are too many.
 
+mod tail;
+
 use std::{
     fmt,
     fs::{self, File, Metadata, Permissions},
@@ -7,7 +9,7 @@ use std::{
     ops::Range,
     os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
 use heartprobe_os::{
@@ -26,6 +28,9 @@ const FILES: u64 = 16;
 
 /// How often an idle recorder marks the history as complete.
 pub(super) const MARK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The shortest time between two syncs. Each one writes a whole block again.
+const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
 /// If a file was not marked for this long, recording has stopped, ms.
 pub(super) const STALE: u64 = 3 * MARK_INTERVAL.as_millis() as u64;
@@ -193,6 +198,9 @@ pub struct HistoryWriter {
     path: PathBuf,
     /// The size of the file's opening restatement of open problems, and the file's current size, bytes.
     sizes: [u64; 2],
+    /// Whether all records would survive a power cut.
+    is_synced: bool,
+    next_sync: Instant,
 }
 
 impl HistoryWriter {
@@ -218,15 +226,19 @@ impl HistoryWriter {
             None => path(folder, now),
         };
         let file = open_as_owner(&path)?;
-        let known_until = last.map_or(Ok(0), |_| known_until(&file.metadata()?))?;
-        // A record that was being written when the monitor was killed is no longer of use.
-        let bytes = fs::read(&path)?;
-        let whole = bytes.iter().rposition(|&byte| byte == 0).map_or(0, |end| end + 1);
-        if whole < bytes.len() {
-            file.set_len(whole as u64)?;
-            file.set_modified(UNIX_EPOCH + Duration::from_millis(known_until))?;
-        }
-        let writer = Self { folder: folder.to_owned(), most, file, path, sizes: [0, whole as u64] };
+        let known_until = match &last {
+            Some(last) => tail::repair(&file, &path, last.begun, last.known_until()?)?,
+            None => 0,
+        };
+        let writer = Self {
+            folder: folder.to_owned(),
+            most,
+            sizes: [0, file.metadata()?.len()],
+            file,
+            path,
+            is_synced: true,
+            next_sync: Instant::now(),
+        };
         Ok((writer, known_until))
     }
 
@@ -241,6 +253,7 @@ impl HistoryWriter {
     /// # Errors
     /// If it cannot be written, or others cannot be removed.
     pub fn begin(&mut self, start: &[u8], now: u64) -> io::Result<()> {
+        self.file.sync_data()?;
         let room = self.most.saturating_sub(self.most / FILES + start.len() as u64);
         let mut total = 0;
         let all = files(&self.folder)?;
@@ -272,7 +285,19 @@ impl HistoryWriter {
             return Err(error);
         }
         self.sizes[1] += records.len() as u64;
+        self.is_synced &= records.is_empty();
+        if !self.is_synced && Instant::now() >= self.next_sync {
+            self.file.sync_data()?;
+            self.is_synced = true;
+            self.next_sync = Instant::now() + SYNC_INTERVAL;
+        }
         Ok(())
+    }
+
+    /// Returns whether all records would survive a power cut. If not, a write should follow soon,
+    /// even one without records.
+    pub const fn is_synced(&self) -> bool {
+        self.is_synced
     }
 
     /// Marks the history as complete until `now`, ms since the Unix epoch. The mark is the modification time, which needs no space.

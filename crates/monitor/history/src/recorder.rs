@@ -229,7 +229,7 @@ impl Recorder {
             if self.closed.has_changed().is_err() && missing.is_none() {
                 return Ok(());
             }
-            match self.next(&mut backlog).await? {
+            match self.next(&mut backlog, writer.is_synced()).await? {
                 Next::Records(records) => writer.write(&records)?,
                 Next::Gap(since) => {
                     backlog.restart();
@@ -262,8 +262,8 @@ impl Recorder {
         writer.begin(&self.begin(at, before, None)?, at + new.skew)
     }
 
-    /// Waits for changes.
-    async fn next(&mut self, backlog: &mut Backlog) -> io::Result<Next> {
+    /// Waits for changes, but only for a tick unless the file `is_synced`.
+    async fn next(&mut self, backlog: &mut Backlog, is_synced: bool) -> io::Result<Next> {
         for _ in 0..MARK_INTERVAL.as_secs() / TICK.as_secs() {
             let setting = self.board.clock.read();
             if setting.differs_from(self.setting) {
@@ -292,7 +292,7 @@ impl Recorder {
             if was_suspended(began..clock::monotonic(), backlog) {
                 return Ok(Next::Gap(before));
             }
-            if is_woken || self.unexplained.is_due(before) {
+            if is_woken || !is_synced || self.unexplained.is_due(before) {
                 break;
             }
         }
