@@ -63,6 +63,11 @@ pub(super) struct Rank {
     pub preference: u64,
 }
 
+impl Rank {
+    /// The rank of a record that is only better than none.
+    pub const LOWEST: Self = Self { heard: 0, monitors: 0, preference: 0 };
+}
+
 /// Ranks this monitor's own record as time passes.
 #[derive(Debug)]
 pub(super) struct Ranker {

@@ -30,8 +30,11 @@ use crate::{
 /// The file with the ranks of the monitor's own record, in the folder of copies. The number is the format.
 const FILE: &str = "ranks.1";
 
-/// How often that file is saved while the rank stays the same. After a crash, the unsaved time is copied from a peer.
+/// How often that file is saved while the rank stays the same.
 const SAVE_INTERVAL: u64 = 60_000;
+
+/// The longest time before a crash whose rank is not in that file.
+const MAX_UNSAVED: u64 = SAVE_INTERVAL + 15_000;
 
 /// The most runs in a request, and the most events in an excerpt apart from those of its last millisecond.
 const MAX_RUNS: usize = 500;
@@ -81,6 +84,11 @@ impl Ledger {
             .unwrap_or(OwnRanks { whole_since: absence.start, ..OwnRanks::default() });
         // In a backup, the ranks can be newer than the events.
         paint(&mut own.runs, absence.start..u64::MAX, None);
+        // After a crash of all monitors, this may be the only record of the unsaved time.
+        if let Some((saved, _)) = own.runs.last() {
+            let unsaved = saved.end..absence.start.min(saved.end + MAX_UNSAVED);
+            paint(&mut own.runs, unsaved, Some(Rank::LOWEST));
+        }
         // A copy that was being written during a crash.
         let entries = fs::read_dir(copies::folder(&folder.path)).into_iter().flatten().flatten();
         for path in entries.map(|entry| entry.path()) {

@@ -372,6 +372,32 @@ fn returning_monitor_learns_maintenance_and_changes_of_the_fleet() {
 }
 
 #[test]
+fn unsaved_time_before_a_crash_of_all_is_copied() {
+    let window = START..START + 200 * SECOND;
+    let away = 40..100;
+    let mut monitors = [0, 1].map(|number| Monitor::new(number, 2));
+    run(&mut monitors, 0..60, &away);
+    monitors[0].ledger.extend(monitors[0].ranker.take(), 0, 0).unwrap();
+    run(&mut monitors, 60..95, &away);
+    // The first monitor crashes while the second is away.
+    monitors[0].ranker = Ranker::new(0, 2);
+    monitors[0].states = None;
+    run(&mut monitors, 100..220, &away);
+    catch_up(&mut monitors);
+    for monitor in &monitors {
+        let report = monitor.report(&window);
+        let seconds = report
+            .values()
+            .map(|host| [host.up, host.down, host.maintenance].map(|time| time / SECOND));
+        // Nobody has observed the seconds from 94 to 100.
+        assert_eq!(
+            seconds.collect::<Vec<_>>(),
+            [[120, 74, 0], [174, 0, 20], [119, 0, 0], [80, 0, 0]]
+        );
+    }
+}
+
+#[test]
 fn damaged_copy_is_fetched_again_with_its_old_incidents() {
     let window = START..START + 200 * SECOND;
     let mut monitors = [0, 1].map(|number| Monitor::new(number, 2));
