@@ -2,6 +2,7 @@
 
 use std::{process::ExitCode, time::Duration};
 
+use heartprobe_live::maintenance::with_author;
 use heartprobe_os::program::{refuse, runtime};
 use hyper::{Request, StatusCode, body::Bytes};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -63,7 +64,8 @@ impl AskArgs {
         let state = of("state");
         let since = of("since");
         let cause = of("cause");
-        let maintenance = answer["maintenance"].as_str();
+        let author = answer["maintenance_author"].as_str();
+        let maintenance = answer["maintenance"].as_str().map(|why| with_author(why, author));
         let maintenance =
             maintenance.map_or_else(String::new, |why| format!("; in maintenance: {why}"));
         let paging = serde_json::from_value(answer["paging"].clone());

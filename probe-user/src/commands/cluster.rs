@@ -3,6 +3,7 @@
 use std::{fmt, process::ExitCode, time::Duration};
 
 use clap::{Args, Subcommand};
+use heartprobe_live::maintenance::with_author;
 use heartprobe_values::{
     duration,
     table::{Alignment, write_table},
@@ -118,7 +119,8 @@ fn votes(targets: &[TargetReport]) -> (String, bool) {
             [vote.monitor.clone(), state.to_owned()]
         }));
         let table = fmt::from_fn(|f| write_table(f, &rows, Alignment::Left));
-        let maintenance = target.maintenance.as_ref();
+        let author = target.maintenance_author.as_deref();
+        let maintenance = target.maintenance.as_ref().map(|why| with_author(why, author));
         let maintenance =
             maintenance.map_or_else(String::new, |why| format!("in maintenance: {why}\n"));
         format!("{id}: {state} since {since}: {}\n{maintenance}{table}", target.cause)

@@ -1,8 +1,9 @@
 //! `heartprobe maintenance`.
 
-use std::{fmt, process::ExitCode};
+use std::{env, fmt, process::ExitCode};
 
 use clap::{Args, Subcommand};
+use heartprobe_live::maintenance::with_author;
 use heartprobe_os::program::refuse;
 use heartprobe_time::calendar::local_zone;
 use heartprobe_values::table::{Alignment, write_table};
@@ -130,7 +131,7 @@ impl MaintenanceArgs {
                     };
                     with_warning(format!("{}{these}", table(all)), all)
                 };
-                api.send(Method::POST, "maintenance", body.into(), show)
+                api.send(Method::POST, &add_path(), body.into(), show)
             }
             MaintenanceCommand::List(api) => {
                 api.get("maintenance?planned=true", |all: &Vec<_>| (table(all), true))
@@ -138,6 +139,17 @@ impl MaintenanceArgs {
             MaintenanceCommand::End(args) => args.run(""),
             MaintenanceCommand::Cancel(args) => args.run("?planned=true"),
         }
+    }
+}
+
+/// Returns the path that adds a window. Under sudo it names the caller, because "root" does not
+/// tell colleagues whom to ask.
+fn add_path() -> String {
+    match env::var("SUDO_USER") {
+        Ok(user) => {
+            format!("maintenance?sudo_user={}", utf8_percent_encode(&user, NON_ALPHANUMERIC))
+        }
+        Err(_) => "maintenance".to_owned(),
     }
 }
 
@@ -170,9 +182,9 @@ fn ended_text(windows: &[MaintenanceReport]) -> String {
     let lines = windows.iter().map(|window| {
         let hosts = &window.hosts;
         let id = &window.id;
-        let reason = &window.reason;
+        let reason = with_author(&window.reason, window.author.as_deref());
         let verb = if window.planned { "removed" } else { "ended" };
-        format!("{verb}: maintenance of {hosts} ({reason}), id {id}\n")
+        format!("{verb}: maintenance of {hosts}, id {id}: {reason}\n")
     });
     lines.collect()
 }
@@ -190,7 +202,7 @@ fn table(windows: &[MaintenanceReport]) -> String {
             window.hosts.clone(),
             window.covers.clone().unwrap_or_else(|| window.targets.to_string()),
             if window.until_up { "up".to_owned() } else { window.until.clone() },
-            window.reason.clone(),
+            with_author(&window.reason, window.author.as_deref()),
             if window.planned { window.since.clone() } else { "has begun".to_owned() },
             repeats.map_or_else(|| "-".to_owned(), |(cron, zone)| format!("{cron} ({zone})")),
         ]

@@ -2,6 +2,7 @@
 
 use std::{fmt, process::ExitCode, time::Duration};
 
+use heartprobe_live::maintenance::with_author;
 use heartprobe_os::{
     program::{refuse, runtime},
     stdout,
@@ -213,7 +214,8 @@ pub fn paging_sentence(paging: &PagingReport) -> String {
 
 /// Returns why a target is in its state, and what else matters at once: first what explains the rest, because the end may be cut.
 pub fn why(target: &TargetSummary) -> String {
-    let maintenance = target.maintenance.as_ref();
+    let author = target.maintenance_author.as_deref();
+    let maintenance = target.maintenance.as_ref().map(|why| with_author(why, author));
     let maintenance = maintenance.map(|why| format!("in maintenance: {why}"));
     let flapping = target.flapping.then(|| "flapping".to_owned());
     let cause = Some(target.verdict.cause.clone());

@@ -22,10 +22,14 @@ use crate::paging::incidents::{json, printed, until_open};
 /// Until everybody knows, on a busy machine.
 const WITHIN: Duration = Duration::from_secs(20);
 
-/// Runs `heartprobe maintenance` beside a monitor, and returns its exit code and what it prints.
+/// A reason with its author, as commands show them.
+const NOTE: &str = "a new disk (added by ann via sudo)";
+
+/// Runs `heartprobe maintenance` beside a monitor as Ann's sudo does, and returns its exit code and
+/// what it prints.
 fn maintenance(namespace: &Namespace, arguments: &[&str]) -> (Option<i32>, String) {
     let mut command = heartprobe();
-    let command = command.arg("maintenance").args(arguments);
+    let command = command.arg("maintenance").args(arguments).env("SUDO_USER", "ann");
     let output = namespace.enter(|| command.output()).unwrap();
     let text = [output.stdout, output.stderr].concat();
     (output.status.code(), String::from_utf8(text).unwrap())
@@ -100,7 +104,12 @@ fn maintenance_prevents_actions_and_survives_a_restart() {
     until("restarted", &format!("{ALIVE}\n"), &daemon);
 
     let (_, list) = maintenance(&net.monitor, &["list"]);
-    assert!(list.contains("a new disk"), "{list}");
+    assert!(list.contains(NOTE), "{list}");
+    for arguments in [&["targets", "--state", "dead"][..], &["ask", HOST]] {
+        let output = net.monitor.enter(|| heartprobe().args(arguments).output()).unwrap();
+        let shown = String::from_utf8(output.stdout).unwrap();
+        assert!(shown.contains(NOTE), "{arguments:?}: {shown}");
+    }
     let (code, told) = maintenance(&net.monitor, &["end", HOST]);
     assert_eq!(code, Some(0));
     assert!(told.starts_with("ended: maintenance of ") && !told.contains("has begun"), "{told}");
@@ -119,7 +128,7 @@ fn maintenance_reaches_all_monitors() {
     let mut monitors = [0, 1].map(|number| Some(cluster.start(number)));
     let list = |number: usize| maintenance(cluster.namespace(number), &["list"]).1;
     let until = |number: usize, is_in: bool| {
-        let is_so = || (list(number).contains("a new disk") == is_in).then_some(());
+        let is_so = || (list(number).contains(NOTE) == is_in).then_some(());
         poll(WITHIN, is_so).unwrap_or_else(|| panic!("mon-{number}: {}", list(number)));
     };
     monitors.iter().flatten().for_each(|monitor| until_live(monitor, 2));
@@ -257,7 +266,8 @@ fn planned_maintenance_begins_by_itself_on_every_monitor() {
     let events = || printed(cluster.namespace(1), "events --maintenance");
     let has_both = || {
         Some(events()).filter(|events| {
-            events.contains("maintenance begins") && events.contains("maintenance has ended: again")
+            events.contains("maintenance begins")
+                && events.contains("maintenance has ended: again (added by ann")
         })
     };
     assert!(poll(WITHIN, has_both).is_some(), "{}", events());

@@ -4,7 +4,7 @@ use std::{
     collections::HashSet,
     future::pending,
     io,
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
@@ -50,6 +50,22 @@ pub struct WebAccess {
     pub allows_changes: bool,
     /// Headers of each answer that does not have them already.
     pub headers: HeaderMap,
+}
+
+/// Who has sent a request. Each admitted request has this as an extension.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Requester {
+    /// A user who has given a password.
+    User(String),
+    /// An account of this machine. Accounts are looked up only for changes.
+    Account {
+        /// Its user ID.
+        uid: u32,
+        /// Its name, or else its number.
+        name: String,
+    },
+    /// A client of which only the address is known.
+    Address(IpAddr),
 }
 
 /// How connections are encrypted.
@@ -129,29 +145,30 @@ impl Client {
 /// Answers a request if its client may make it.
 pub(super) async fn guard(
     Extension(client): Extension<Client>,
-    request: Request,
+    mut request: Request,
     next: Next,
 ) -> Response {
     let access = client.access.borrow().clone();
     let is_change = !request.method().is_safe();
     let authorization = request.headers().get(header::AUTHORIZATION).cloned();
-    let refusal = if client.is_outdated() {
-        Some(outdated())
+    let admission = if client.is_outdated() {
+        Err(outdated())
     } else if is_change && is_of_other_site(request.headers()) {
         let detail = "the page of another site cannot change something".to_owned();
-        Some(Problem(StatusCode::FORBIDDEN, detail).into_response())
+        Err(Problem(StatusCode::FORBIDDEN, detail).into_response())
     } else {
         let address = client.address.ip();
         let user = access.users.authenticate(authorization, address, || client.suspect(true)).await;
-        access.refusal(user, is_change, &client, request.headers()).await
+        access.admit(user, is_change, &client, request.headers()).await
     };
-    client.suspect(refusal.is_some());
-    let mut answer = match refusal {
-        Some(refusal) => refusal,
+    client.suspect(admission.is_err());
+    let admission = admission.map(|requester| request.extensions_mut().insert(requester));
+    let mut answer = match admission {
+        Err(refusal) => refusal,
         // A request that makes a change is never interrupted.
-        None if is_change => next.run(request).await,
+        Ok(_) if is_change => next.run(request).await,
         // A read request can wait for minutes.
-        None => tokio::select! {
+        Ok(_) => tokio::select! {
             answer = next.run(request) => answer,
             () = client.access_changed() => outdated(),
         },
@@ -191,9 +208,9 @@ fn is_local(client: &Client, headers: &HeaderMap) -> bool {
     is_here && !asks_for_others
 }
 
-/// Returns why a client without a user name may not make changes; `None` if it may. Being local is
-/// not enough, because a reverse proxy is local too.
-async fn account_refusal(client: &Client, headers: &HeaderMap) -> Option<Problem> {
+/// Returns the account of a client without a user name, or why it may not make changes. Being
+/// local is not enough, because a reverse proxy is local too.
+async fn permitted_account(client: &Client, headers: &HeaderMap) -> Result<Requester, Problem> {
     /// Every client can cause a search of the kernel's sockets, so few run at once.
     static SEARCHES: Semaphore = Semaphore::const_new(2);
 
@@ -204,20 +221,22 @@ async fn account_refusal(client: &Client, headers: &HeaderMap) -> Option<Problem
         let accounts = Accounts::read();
         let owner = if is_local { socket_owner::find(address, server) } else { Ok(None) };
         let origin = match owner {
-            Ok(Some(uid)) if accounts.may_change(uid) => return None,
+            Ok(Some(uid)) if accounts.may_change(uid) => {
+                return Ok(Requester::Account { uid, name: accounts.name(uid) });
+            }
             Ok(Some(uid)) => format!("this request is from the user {}", accounts.name(uid)),
             Ok(None) => "this request is from no known local account".to_owned(),
             Err(error) => format!("the account of this request is unknown: reading /proc: {error}"),
         };
-        Some(format!(
+        Err(format!(
             "only {} can make changes, on the monitor itself, and {origin}; use sudo there, \
              or name operators in --web.config.file",
             accounts.permitted()
         ))
     };
     match threads::run_in_turn(&SEARCHES, check).await {
-        Ok(refusal) => refusal.map(|detail| Problem(StatusCode::FORBIDDEN, detail)),
-        Err(error) => Some(Problem(StatusCode::SERVICE_UNAVAILABLE, error.to_string())),
+        Ok(account) => account.map_err(|detail| Problem(StatusCode::FORBIDDEN, detail)),
+        Err(error) => Err(Problem(StatusCode::SERVICE_UNAVAILABLE, error.to_string())),
     }
 }
 
@@ -227,32 +246,41 @@ impl WebAccess {
         if self.tls.is_some() { "https" } else { "http" }
     }
 
-    /// Returns the answer to a request of this user that is refused; `None` if it is allowed.
-    async fn refusal(
+    /// Returns whether this user, or a client without a name, may make changes from anywhere.
+    pub fn is_operator(&self, user: Option<&str>) -> bool {
+        self.allows_changes || user.is_some_and(|user| self.operators.contains(user))
+    }
+
+    /// Returns who has sent a request that is allowed, or else the answer that refuses it.
+    async fn admit(
         &self,
         user: Option<String>,
         is_change: bool,
         client: &Client,
         headers: &HeaderMap,
-    ) -> Option<Response> {
+    ) -> Result<Requester, Response> {
         if user.is_none() && !self.users.is_empty() {
             let detail = "a valid user name and password are required".to_owned();
             let basic = [(header::WWW_AUTHENTICATE, "Basic realm=\"heartprobe\"")];
-            return Some((basic, Problem(StatusCode::UNAUTHORIZED, detail)).into_response());
-        }
-        if !is_change || self.allows_changes {
-            return None;
+            return Err((basic, Problem(StatusCode::UNAUTHORIZED, detail)).into_response());
         }
         let Some(user) = user else {
-            return account_refusal(client, headers).await.map(Problem::into_response);
+            let anonymous = Requester::Address(client.address.ip().to_canonical());
+            if !is_change {
+                return Ok(anonymous);
+            }
+            return match permitted_account(client, headers).await {
+                Err(_) if self.allows_changes => Ok(anonymous),
+                account => account.map_err(Problem::into_response),
+            };
         };
-        if self.operators.contains(&user) {
-            return None;
+        if !is_change || self.is_operator(Some(&user)) {
+            return Ok(Requester::User(user));
         }
         let detail = format!(
             "{user} can only read; to let this user change something, add the name to operators in --web.config.file"
         );
-        Some(Problem(StatusCode::FORBIDDEN, detail).into_response())
+        Err(Problem(StatusCode::FORBIDDEN, detail).into_response())
     }
 }
 
@@ -291,8 +319,8 @@ mod tests {
         });
         let client = client("192.0.2.1");
         let user = access.users.authenticate(authorization, client.address.ip(), || {}).await;
-        let refusal = access.refusal(user, change, &client, &HeaderMap::new()).await;
-        refusal.map_or(200, |refusal| refusal.status().as_u16())
+        let admission = access.admit(user, change, &client, &HeaderMap::new()).await;
+        admission.err().map_or(200, |refusal| refusal.status().as_u16())
     }
 
     #[tokio::test]

@@ -20,7 +20,7 @@ use crate::{Fleet, Target};
 pub(crate) const NETWORK: &str = "network";
 
 /// The longest selector, bytes. Parsing a regular expression can take a thousand times its length in memory.
-const MAX_LENGTH: usize = 16 << 10;
+pub const MAX_LENGTH: usize = 16 << 10;
 
 /// Each condition is evaluated for each target.
 const MAX_CONDITIONS: usize = 32;

@@ -9,10 +9,15 @@ const MAX_LENGTH: usize = 1_000;
 
 /// Reads one line of text that is not empty, with its tabs as spaces.
 pub fn read_line(field: &Field<'_>) -> Option<String> {
+    read_line_up_to(field, MAX_LENGTH)
+}
+
+/// Works like [`read_line`], for a line of at most so many bytes.
+pub(crate) fn read_line_up_to(field: &Field<'_>, max_length: usize) -> Option<String> {
     match field.text()?.trim() {
         "" => field.refuse("empty; write a value, or remove the key"),
-        line if line.len() > MAX_LENGTH => {
-            field.refuse(format!("too long: expected at most {MAX_LENGTH} bytes"))
+        line if line.len() > max_length => {
+            field.refuse(format!("too long: expected at most {max_length} bytes"))
         }
         line if line.contains(|c| c != '\t' && is_invisible(c)) => field.refuse(INVISIBLE),
         line => Some(line.replace('\t', " ")),

@@ -2,13 +2,13 @@
 
 use std::{collections::HashSet, sync::Arc, time::UNIX_EPOCH};
 
-use heartprobe_fleet::matchers::LabelMatchers;
+use heartprobe_fleet::matchers::{self, LabelMatchers};
 use heartprobe_live::maintenance::{
     MOST_WINDOWS, MaintenanceWindow, MaintenanceWindows, Plan, Repeat,
 };
 use heartprobe_yaml::{Field, keys};
 
-use super::calendar::{read_cron, read_line, read_time_zone, require};
+use super::calendar::{read_cron, read_line, read_line_up_to, read_time_zone, require};
 
 keys!(WindowKeys: name, hosts, cron, duration, time_zone, reason);
 
@@ -35,7 +35,7 @@ fn read_window(field: &Field<'_>, names: &mut HashSet<String>) -> Option<Mainten
             keys.name.report(format!("duplicate maintenance {name:?}; choose another name"));
         }
     }
-    let selector = read_line(&keys.hosts).and_then(|text| {
+    let selector = read_line_up_to(&keys.hosts, matchers::MAX_LENGTH).and_then(|text| {
         let selector = LabelMatchers::try_from(text)
             .map_err(|error| format!("{error}; for example group=web, target=db-1 or 10.1.0.0/16"));
         keys.hosts.accept(selector)
@@ -51,5 +51,7 @@ fn read_window(field: &Field<'_>, names: &mut HashSet<String>) -> Option<Mainten
         repeat: Some(Repeat { cron: cron?, duration }),
         is_immediate: false,
     };
-    Some(MaintenanceWindow::planned(name.clone(), plan, reason.unwrap_or(name), UNIX_EPOCH, None))
+    let reason = reason.unwrap_or_else(|| name.clone());
+    let window = MaintenanceWindow::planned(name, plan, reason, UNIX_EPOCH, None);
+    Some(MaintenanceWindow { author: Some("the configuration".to_owned()), ..window })
 }

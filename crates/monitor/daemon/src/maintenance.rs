@@ -161,6 +161,7 @@ mod tests {
             ended: false,
             plan: None,
             list: None,
+            author: None,
         }
     }
 

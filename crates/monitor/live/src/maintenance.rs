@@ -25,7 +25,7 @@ use tokio::sync::watch;
 pub use self::{
     hosts::{Hosts, HostsError, SelectorDoubt},
     list::HostList,
-    window::{LAST_SECOND, MaintenanceWindow, Plan, Repeat},
+    window::{LAST_SECOND, MaintenanceWindow, Plan, Repeat, with_author},
 };
 
 /// The maximum number of windows.
@@ -300,10 +300,17 @@ fn merge(
         Some(known) if window.ended => *known = Arc::new(window),
         Some(known) => {
             let shorter = window.list.and_then(|list| known.keeping(|key| list.contains(key), now));
-            let Some(shorter) = shorter else {
+            // The first copy may have come through a monitor that drops the author.
+            let gains_author = known.author.is_none() && window.author.is_some();
+            if shorter.is_none() && !gains_author {
                 return false;
-            };
-            *known = shorter;
+            }
+            if let Some(shorter) = shorter {
+                *known = shorter;
+            }
+            if gains_author {
+                Arc::make_mut(known).author = window.author;
+            }
         }
         None if now < window.until => {
             if kept.len() >= MOST_WINDOWS {

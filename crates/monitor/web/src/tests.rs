@@ -55,6 +55,7 @@ fn maintenance_of(target: &str) -> MaintenanceWindow {
         ended: false,
         plan: None,
         list: None,
+        author: None,
     }
 }
 

@@ -173,6 +173,7 @@ impl<'a> Machine<'a> {
             ended: false,
             plan: None,
             list: None,
+            author: None,
         };
         process.enter(|| live.maintenance.add_all(members(hosts).map(window).collect()))
     }

@@ -69,6 +69,7 @@ fn respond(overview: &Overview<'_>, found: Option<&SubjectReading<'_>>, name: &s
         "cause": reading.cause.to_string(),
         "facts": reading.cause.facts(),
         "maintenance": reading.maintenance.map(|window| &window.reason),
+        "maintenance_author": reading.maintenance.and_then(|window| window.author.as_ref()),
         "paging": PagingReport::of(overview, reading.index),
     });
     (status(reading).0, as_json(&body)).into_response()

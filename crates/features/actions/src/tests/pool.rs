@@ -213,6 +213,7 @@ impl Pool {
             ended: false,
             plan: None,
             list: None,
+            author: None,
         }]);
     }
 

@@ -31,6 +31,7 @@ fn window(since: SystemTime) -> MaintenanceWindow {
         ended: false,
         plan: None,
         list: None,
+        author: None,
     }
 }
 
@@ -73,6 +74,31 @@ fn maintenance_keeps_its_remaining_time_on_another_clock() {
     for absurd in [i64::MIN, i64::MAX] {
         heard(window(now), absurd, now);
     }
+}
+
+#[test]
+fn largest_window_fits_into_a_message() {
+    let now = now();
+    let empty = MaintenanceWindow { reason: String::new(), ..window(now) };
+    let room = MaintenanceWindow::MOST_BYTES - serde_json::to_vec(&empty).unwrap().len();
+    let largest = MaintenanceWindow { reason: "x".repeat(room), ..empty };
+    assert!(largest.fits_into_a_message());
+    let maintenance = Maintenance::default();
+    maintenance.add(largest);
+    let news = AnnouncedMaintenance::default().news(&maintenance, now);
+    assert!(news.iter().all(|message| message.len() <= Ballot::MOST_BYTES));
+}
+
+#[test]
+fn author_survives_peers_that_drop_it() {
+    let now = now();
+    let signed = MaintenanceWindow { author: Some("ann".to_owned()), ..window(now) };
+    let maintenance = Maintenance::default();
+    assert!(maintenance.add(window(now)));
+    assert!(maintenance.add(signed.clone()));
+    assert!(!maintenance.add(window(now)));
+    assert!(!maintenance.add(signed.clone()));
+    assert_eq!(*maintenance.current(), [Arc::new(signed)]);
 }
 
 #[test]

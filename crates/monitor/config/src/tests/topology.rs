@@ -109,3 +109,15 @@ fn owner_is_named_by_a_label() {
     assert_eq!(owner("team"), Ok(Some("team".to_owned())));
     assert!(owner("on call").is_err() && owner("target").is_err());
 }
+
+#[test]
+fn window_takes_a_selector_of_600_hosts() {
+    let names: Vec<_> = (0..600).map(|number| format!("web-{number}.example.org")).collect();
+    let text = format!(
+        "groups: [{{name: web, targets: []}}]
+maintenance: [{{name: a, hosts: 'target=~{}', cron: '@daily', duration: 1h}}]",
+        names.join("|")
+    );
+    let windows = read(&text).unwrap().maintenance;
+    assert_eq!(windows[0].note(), "a (added by the configuration)");
+}

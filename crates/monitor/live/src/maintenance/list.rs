@@ -54,6 +54,7 @@ impl HostList {
             ended: false,
             plan: None,
             list: Some(Box::new(self.with_keys(keys.to_vec()))),
+            author: None,
         };
         parts.map(window).collect()
     }

@@ -57,6 +57,7 @@ fn window(id: &str, hosts: &str, ends_in: Duration) -> MaintenanceWindow {
             ended: false,
             plan: None,
             list: None,
+            author: None,
         },
         hosts @ Hosts::Selector(_) => {
             MaintenanceWindow::planned(id, hosts.plan(None).unwrap(), reason, since, Some(until))

@@ -15,6 +15,14 @@ use super::HostList;
 /// The last second that RFC 3339 can express: the end of a window that recurs for ever.
 pub const LAST_SECOND: u64 = 253_402_300_799;
 
+/// Returns the reason of a window with its author, as commands, events and the log show them.
+pub fn with_author(reason: &str, author: Option<&str>) -> String {
+    match author {
+        Some(author) => format!("{reason} (added by {author})"),
+        None => reason.to_owned(),
+    }
+}
+
 /// The time in which people work on some targets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MaintenanceWindow {
@@ -40,6 +48,9 @@ pub struct MaintenanceWindow {
     /// Set if its targets were chosen once, when it was added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub list: Option<Box<HostList>>,
+    /// Who added it, for people. Monitors of 0.10.0 neither record this nor pass it on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub author: Option<String>,
 }
 
 /// The selector and schedule of a window that plain labels and an immediate start cannot express.
@@ -104,6 +115,9 @@ impl MaintenanceWindow {
     pub const DURATIONS: std::ops::RangeInclusive<Duration> =
         Duration::from_secs(1)..=Duration::from_hours(30 * 24);
 
+    /// The largest window as JSON, bytes. It must fit into one message to another monitor.
+    pub const MOST_BYTES: usize = 57_000;
+
     /// Creates a window with a plan. Without `until` it has no end.
     pub fn planned(
         id: String,
@@ -121,12 +135,23 @@ impl MaintenanceWindow {
             ended: false,
             plan: Some(plan.into()),
             list: None,
+            author: None,
         }
     }
 
     /// Returns the `until` of a window without an end.
     pub fn never() -> SystemTime {
         UNIX_EPOCH + Duration::from_secs(LAST_SECOND)
+    }
+
+    /// Returns its reason with its author.
+    pub fn note(&self) -> String {
+        with_author(&self.reason, self.author.as_deref())
+    }
+
+    /// Returns whether it can be sent to other monitors.
+    pub fn fits_into_a_message(&self) -> bool {
+        serde_json::to_vec(self).is_ok_and(|json| json.len() <= Self::MOST_BYTES)
     }
 
     /// Returns its targets for people, unless its labels name them.

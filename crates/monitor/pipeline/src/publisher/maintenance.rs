@@ -40,9 +40,9 @@ impl MaintenanceEvents {
             tracing::info!(
                 window = window.id,
                 "maintenance of {window} has ended: {}",
-                window.reason
+                window.note()
             );
-            publish(live, window, Cause::MaintenanceEnds(window.reason.as_str().into()));
+            publish(live, window, Cause::MaintenanceEnds(window.note().into()));
         }
         let uptime = self.started.elapsed();
         for window in only_in(&current, &before) {
@@ -54,13 +54,13 @@ impl MaintenanceEvents {
             tracing::info!(
                 window = window.id,
                 "maintenance of {window} until {until}: {}",
-                window.reason
+                window.note()
             );
             if uptime >= CATCH_UP || window.since.elapsed().unwrap_or_default() <= uptime {
                 let end = window.until.duration_since(std::time::UNIX_EPOCH).ok();
                 let end = end.filter(|_| !window.is_until_up());
                 let end = end.map(|end| end.as_secs() * 1_000);
-                let text = format!("until {until}: {}", window.reason);
+                let text = format!("until {until}: {}", window.note());
                 publish(live, window, Cause::MaintenanceBegins((end, text).into()));
             }
         }

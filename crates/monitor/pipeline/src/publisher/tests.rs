@@ -399,6 +399,7 @@ fn maintenance(ended: bool) -> MaintenanceWindow {
         ended,
         plan: None,
         list: None,
+        author: None,
     }
 }
 

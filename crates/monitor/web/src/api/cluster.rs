@@ -89,6 +89,9 @@ pub struct TargetReport {
     pub cause: String,
     /// Why it is in maintenance, if it is.
     pub maintenance: Option<String>,
+    /// Who added that maintenance, if that was recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maintenance_author: Option<String>,
     /// The opinion of each monitor.
     pub votes: Vec<VoteReport>,
 }
@@ -158,6 +161,7 @@ async fn get_votes(
                 since: humantime::format_rfc3339_millis(since).to_string(),
                 cause: reading.cause.to_string(),
                 maintenance: reading.maintenance.map(|window| window.reason.clone()),
+                maintenance_author: reading.maintenance.and_then(|window| window.author.clone()),
                 votes: Vec::new(),
                 ambiguous: overview.fleet.is_ambiguous(&id.group, &id.target),
                 id,

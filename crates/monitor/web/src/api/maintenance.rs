@@ -1,5 +1,6 @@
 //! Maintenance: who is in it, and how it begins and ends.
 
+mod author;
 mod error;
 mod list;
 mod request;
@@ -7,7 +8,7 @@ mod request;
 use std::{sync::Arc, time::SystemTime};
 
 use axum::{
-    Router,
+    Extension, Router,
     body::Bytes,
     extract::{Path, Query, State},
     http::{HeaderMap, StatusCode},
@@ -16,7 +17,7 @@ use axum::{
     routing::{delete, get, post},
 };
 use heartprobe_fleet::{Fleet, TargetId, TargetSearch, TargetSet};
-use heartprobe_http::{is_json, problem::Problem};
+use heartprobe_http::{access::Requester, is_json, problem::Problem};
 use heartprobe_live::{
     maintenance::{Hosts, MOST_WINDOWS, Maintenance, MaintenanceWindow, SelectorDoubt},
     snapshot::Live,
@@ -28,8 +29,8 @@ use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use self::error::RequestError;
 pub use self::request::MaintenanceRequest;
+use self::{author::AuthorQuery, error::RequestError};
 use super::{answer, change, search};
 use crate::WebState;
 
@@ -66,6 +67,9 @@ pub struct MaintenanceReport {
     pub until_up: bool,
     /// Why, for people.
     pub reason: String,
+    /// Who added it; `null` if that was not recorded.
+    #[serde(default)]
+    pub author: Option<String>,
     /// Whether it has not begun yet.
     pub planned: bool,
     /// When it recurs; `null`: it does not.
@@ -97,6 +101,7 @@ impl MaintenanceReport {
             since: format_rfc3339_seconds(window.since).to_string(),
             until: format_rfc3339_seconds(window.until).to_string(),
             reason: window.reason.clone(),
+            author: window.author.clone(),
             until_up: window.is_until_up(),
             covers: targets.is_empty().then(|| covered_by(window, live, fleet)).flatten(),
             warning: None,
@@ -155,6 +160,8 @@ impl PlannedQuery {
 /// Begins or plans maintenance.
 async fn begin_maintenance(
     State(shared): State<Arc<WebState>>,
+    Extension(requester): Extension<Requester>,
+    Query(query): Query<AuthorQuery>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Problem> {
@@ -177,11 +184,18 @@ async fn begin_maintenance(
         Some(_) => None,
         None => check_selector(&request.hosts, &fleet)?,
     };
-    let (windows, left_out) = if request.is_for_a_list() {
+    let (mut windows, left_out) = if request.is_for_a_list() {
         list::windows(&request, live, now)?
     } else {
         (vec![request.window(&fleet, now)?], None)
     };
+    let author = query.author(requester);
+    for window in &mut windows {
+        window.author = Some(author.clone());
+    }
+    if !windows.iter().all(MaintenanceWindow::fits_into_a_message) {
+        return Err(RequestError::TooLarge.into());
+    }
     let first: Vec<_> = windows.iter().filter_map(|one| one.occurrence(now)).collect();
     let mut search = TargetSearch::new(&fleet);
     let (first, targets) = with_targets(&first, &mut search)

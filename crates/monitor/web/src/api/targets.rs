@@ -58,6 +58,9 @@ pub struct TargetSummary {
     pub verdict: VerdictReport,
     /// Why it is in maintenance, if it is.
     pub maintenance: Option<String>,
+    /// Who added that maintenance, if that was recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maintenance_author: Option<String>,
     /// Whether it has paged, or when it will; `null` unless it is down.
     pub paging: Option<PagingReport>,
     /// The rules that act on it or are held back, and its agent's restarts during an outage.
@@ -284,6 +287,7 @@ impl TargetSummary {
                 &known.cause,
             ),
             maintenance: known.maintenance.map(|window| window.reason.clone()),
+            maintenance_author: known.maintenance.and_then(|window| window.author.clone()),
             behind: overview.is_behind_dead_parent(known.index),
             paging: PagingReport::of(overview, known.index),
             actions: effects_on(overview, known.index),
@@ -339,6 +343,7 @@ impl TargetSummary {
                 &reading.cause(),
             ),
             maintenance: reading.maintenance().map(|window| window.reason.clone()),
+            maintenance_author: reading.maintenance().and_then(|window| window.author.clone()),
             behind: overview
                 .in_whole(reading.index)
                 .is_some_and(|index| overview.is_behind_dead_parent(index)),

@@ -8,7 +8,7 @@ import { MEASURES, SPARKLINE, measureCells, measureHeaders, showMeasuredRows } f
 import { pagingSentence } from './paging.js';
 import { withSlowness } from './slow.js';
 import { NOT_UP, hostMark, stateFilter, stateName } from './states.js';
-import { element, number, since, update } from './text.js';
+import { element, number, since, update, withAuthor } from './text.js';
 import { refreshUptimes, uptimeOf } from './uptime.js';
 
 /** How many are listed. */
@@ -163,7 +163,7 @@ function row(target, view, hasUptime) {
     const { group, cause, flapping, lossy, loss, maintenance } = target;
     const name = element('a', { href: addressOf({ group, target: target.target }) }, target.target);
     const inGroup = element('a', { className: 'group', href: addressOf({ ...view, group }) }, group);
-    const why = [cause, lossy && `loses ${Math.round(100 * loss)} % of pings`, flapping && 'flapping', maintenance && `in maintenance: ${maintenance}`]
+    const why = [cause, lossy && `loses ${Math.round(100 * loss)} % of pings`, flapping && 'flapping', maintenance && `in maintenance: ${withAuthor(maintenance, target.maintenance_author)}`]
         .filter(Boolean).join('; ');
     const uptime = element('td', { className: 'uptime' });
     Object.assign(uptime.dataset, { group, target: target.target });

@@ -3,7 +3,7 @@
 import { addressOf } from './address.js';
 import { ask } from './api.js';
 import { table } from './table.js';
-import { element, number, showParts } from './text.js';
+import { element, number, showParts, withAuthor } from './text.js';
 
 const TIME = new Intl.DateTimeFormat(undefined, {
     weekday: 'short',
@@ -48,9 +48,9 @@ export function show(windows) {
  * @param {Window} window
  * @returns {(string | HTMLElement)[]}
  */
-function row({ id, hosts, targets, covers, first, since, until, until_up: untilUp, reason, cron, time_zone: zone }) {
+function row({ id, hosts, targets, covers, first, since, until, until_up: untilUp, reason, author, cron, time_zone: zone }) {
     const incident = /^incident (\w+)$/.exec(hosts)?.[1];
     const address = addressOf(targets === 1 ? first[0] : { incident, label: hosts, maintenance: untilUp && 'true' });
     const [from, to] = [since, until].map((time) => element('time', { dateTime: time, title: time }, TIME.format(new Date(time))));
-    return [targets === 0 ? hosts : element('a', { href: address }, hosts), covers ?? number(targets), from, untilUp ? 'each host is up' : to, cron ? `${cron} (${zone})` : '', reason, id];
+    return [targets === 0 ? hosts : element('a', { href: address }, hosts), covers ?? number(targets), from, untilUp ? 'each host is up' : to, cron ? `${cron} (${zone})` : '', withAuthor(reason, author), id];
 }

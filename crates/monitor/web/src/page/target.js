@@ -14,7 +14,7 @@ import { withSlowness } from './slow.js';
 import { askSmoke, smokeSection, smokeSignature } from './smoke.js';
 import { hostMark, stateAfter, stateMark } from './states.js';
 import { list, table } from './table.js';
-import { duration, element, milliseconds, number, serviceCause, showParts, since } from './text.js';
+import { duration, element, milliseconds, number, serviceCause, showParts, since, withAuthor } from './text.js';
 import { timeline } from './timeline.js';
 
 /** How many changes are listed. */
@@ -92,7 +92,7 @@ export function show({ found, changes, smoke, open }, { group, target }, monitor
 }
 
 function verdict(found) {
-    const maintenance = found.maintenance === null ? '' : ` In maintenance: ${found.maintenance}.`;
+    const maintenance = found.maintenance === null ? '' : ` In maintenance: ${withAuthor(found.maintenance, found.maintenance_author)}.`;
     const flapping = found.flapping ? ' It goes down again and again.' : '';
     const lossy = found.lossy ? ` It is lossy: ${Math.round(100 * found.loss)} % of its last 60 pings were lost.` : '';
     const mtu = found.mtu_limit ? ` Packets above ${found.mtu_limit} bytes are lost.` : '';

@@ -105,3 +105,13 @@ export function hostName({ group, target, ambiguous }) {
 export function serviceCause(service, cause) {
     return cause.startsWith(`${service}: `) ? cause.slice(service.length + 2) : cause;
 }
+
+/**
+ * Returns the reason of a maintenance window with its author, as the commands show them.
+ * @param {string} reason
+ * @param {?string} [author]
+ * @returns {string}
+ */
+export function withAuthor(reason, author) {
+    return author ? `${reason} (added by ${author})` : reason;
+}

@@ -84,3 +84,23 @@ fn meaning_of_a_selector_does_not_depend_on_the_fleet() {
     }
     server.stop();
 }
+
+#[test]
+fn window_takes_a_selector_as_long_as_other_routes() {
+    let name = |number: u32| format!("web-{number:03}.fra.example.org");
+    let mut server = Server::start(labelled((0..700).map(|number| ("name", name(number)))));
+    let selector = |count| {
+        let names: Vec<_> = (0..count).map(|number| name(number).replace('.', r"\.")).collect();
+        format!("name=~{}", names.join("|"))
+    };
+    let window = begin_maintenance(&server, &selector(600));
+    assert!(window.text().contains(r#""targets":600"#), "{}", window.text());
+    assert_eq!(begin_maintenance(&server, &selector(700)).status, 400);
+
+    // JSON doubles each backslash, and a window holds its selector twice.
+    let escapes = format!("name=~{}|{}", name(0), r"\\".repeat(8_000));
+    let refusal = begin_maintenance(&server, &escapes);
+    assert!(refusal.text().contains("too large to send"), "{}", refusal.text());
+    assert_eq!(server.exporter.live.maintenance.windows().len(), 1);
+    server.stop();
+}

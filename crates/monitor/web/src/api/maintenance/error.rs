@@ -5,7 +5,7 @@ use std::{error::Error, io};
 use heartprobe_http::problem::Problem;
 use heartprobe_live::maintenance::HostsError;
 
-/// The maximum total length of the hosts, the reason and the cron expression, in bytes.
+/// The maximum total length of the reason and the cron expression, in bytes.
 pub(super) const MAX_TEXT: usize = 1_000;
 
 #[derive(Debug, thiserror::Error)]
@@ -16,8 +16,10 @@ pub(super) enum RequestError {
     ForOrUntilUp,
     #[error("`until_up` and `incident` begin at once; leave out `start` and `cron`")]
     ScheduledList,
-    #[error("hosts and reason are too long: expected at most {MAX_TEXT} bytes")]
+    #[error("reason and cron are too long: expected at most {MAX_TEXT} bytes")]
     TooLong,
+    #[error("this window is too large to send to other monitors; split its selector into two")]
+    TooLarge,
     #[error("hosts and reason must be one line without invisible characters")]
     InvisibleCharacters,
     #[error(

@@ -60,9 +60,7 @@ impl MaintenanceRequest {
         if self.is_for_a_list() && (self.start.is_some() || self.cron.is_some()) {
             return Err(RequestError::ScheduledList);
         }
-        if self.hosts.len() + self.reason.len() + self.cron.as_ref().map_or(0, String::len)
-            > MAX_TEXT
-        {
+        if self.reason.len() + self.cron.as_ref().map_or(0, String::len) > MAX_TEXT {
             return Err(RequestError::TooLong);
         }
         if [&self.hosts, &self.reason].iter().any(|text| text.contains(is_invisible)) {
@@ -119,6 +117,7 @@ impl MaintenanceRequest {
                 ended: false,
                 plan: None,
                 list: None,
+                author: None,
             },
             (hosts, cron) => {
                 let until = cron.is_none().then(|| since + lasts);

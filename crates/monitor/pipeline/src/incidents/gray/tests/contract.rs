@@ -46,6 +46,7 @@ fn window(site: u32) -> Arc<MaintenanceWindow> {
         ended: false,
         plan: None,
         list: None,
+        author: None,
     })
 }
 
