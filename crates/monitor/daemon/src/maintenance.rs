@@ -162,6 +162,7 @@ mod tests {
             plan: None,
             list: None,
             author: None,
+            outage: None,
         }
     }
 

@@ -8,6 +8,7 @@
 mod clock_steps;
 mod hosts;
 mod list;
+mod outage;
 mod window;
 
 use std::{
@@ -25,6 +26,7 @@ use tokio::sync::watch;
 pub use self::{
     hosts::{Hosts, HostsError, SelectorDoubt},
     list::HostList,
+    outage::SilencedOutage,
     window::{LAST_SECOND, MaintenanceWindow, Plan, Repeat, with_author},
 };
 
@@ -300,7 +302,7 @@ fn merge(
         Some(known) if window.ended => *known = Arc::new(window),
         Some(known) => {
             let shorter = window.list.and_then(|list| known.keeping(|key| list.contains(key), now));
-            // The first copy may have come through a monitor that drops the author.
+            // The first copy may have come through a monitor that drops newer fields.
             let gains_author = known.author.is_none() && window.author.is_some();
             if shorter.is_none() && !gains_author {
                 return false;
@@ -309,7 +311,9 @@ fn merge(
                 *known = shorter;
             }
             if gains_author {
-                Arc::make_mut(known).author = window.author;
+                let known = Arc::make_mut(known);
+                known.author = window.author;
+                known.outage = window.outage;
             }
         }
         None if now < window.until => {

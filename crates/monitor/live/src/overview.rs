@@ -209,6 +209,14 @@ impl Overview<'_> {
                 .all(|(service, _)| self.service_verdict(service).state().is_up())
     }
 
+    /// Returns whether the host with this key is monitored and lives, if only as a zombie.
+    pub fn is_alive(&self, key: u64) -> bool {
+        self.fleet.find_key(key).is_some_and(|host| {
+            let state = self.verdict(host).state();
+            state.is_up() || state == State::Zombie
+        })
+    }
+
     /// Returns the targets that are in maintenance until they are up, in no order.
     pub fn known_dead(&self) -> impl Iterator<Item = (TargetIndex, &MaintenanceWindow)> {
         let all = self.maintenance.iter();

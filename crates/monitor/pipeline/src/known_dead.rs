@@ -5,6 +5,8 @@
 //! The mark does not apply in another group. If the host comes up there, the mark is cleared,
 //! unless the monitor has restarted since the move.
 
+mod silences;
+
 use std::{
     cell::LazyCell,
     collections::{BTreeMap, HashMap, HashSet},
@@ -21,6 +23,8 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
 
+use self::silences::Silences;
+
 /// How often the hosts are checked.
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -32,8 +36,10 @@ pub fn start(live: Arc<Live>) -> io::Result<Worker> {
     Worker::start("known-dead", Duration::MAX, move |stopped| {
         threads::yield_to_probers();
         let mut known_dead = KnownDead::default();
+        let mut silences = Silences::default();
         while supervisor::receive(&stopped, INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
             known_dead.release(&live, clock::monotonic());
+            silences.end_recovered(&live, clock::monotonic());
         }
     })
 }
@@ -143,7 +149,11 @@ fn working_groups(overview: &Overview<'_>) -> HashSet<u64> {
 mod tests {
     use std::time::SystemTime;
 
-    use heartprobe_live::{maintenance::HostList, testing::sample, verdicts::Verdict};
+    use heartprobe_live::{
+        maintenance::{HostList, SilencedOutage},
+        testing::sample,
+        verdicts::Verdict,
+    };
     use heartprobe_verdicts::cause::Cause;
     use probe_common::index::ServiceIndex;
 
@@ -191,6 +201,36 @@ mod tests {
         let beats = Verdict::new(State::Up, &Cause::Beats, now);
         live.published.service_verdicts.set(ServiceIndex(2), beats);
         assert_eq!(after(4, State::Up), [0, 1]);
+    }
+
+    #[test]
+    fn silence_ends_when_half_of_its_hosts_have_been_back_for_resolve_after() {
+        let (live, now) = all_known_dead();
+        let set = |hosts: &[u32], state| {
+            for &host in hosts {
+                let verdict = Verdict::new(state, &Cause::Answers, now);
+                live.published.verdicts.set(TargetIndex(host), verdict);
+            }
+        };
+        set(&[0, 1, 3, 4], State::Dead);
+        let plain = live.maintenance.current()[0].clone();
+        let lists = [plain.list.as_deref().unwrap()];
+        let outage = SilencedOutage::new(&lists, [].into(), &|_| false);
+        let author = Some("ann".to_owned());
+        live.maintenance.add(MaintenanceWindow {
+            author,
+            outage: Some(outage.into()),
+            ..(*plain).clone()
+        });
+        let mut silences = Silences::default();
+        let mut listed_after = |seconds| {
+            silences.end_recovered(&live, now + seconds * SECOND);
+            listed(&live).len()
+        };
+        set(&[0], State::Zombie);
+        assert_eq!([0, 1_000].map(&mut listed_after), [4, 4], "most hosts are still dead");
+        set(&[1], State::Zombie);
+        assert_eq!([2_000, 2_299, 2_300].map(&mut listed_after), [4, 4, 0]);
     }
 
     #[test]

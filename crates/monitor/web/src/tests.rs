@@ -56,6 +56,7 @@ fn maintenance_of(target: &str) -> MaintenanceWindow {
         plan: None,
         list: None,
         author: None,
+        outage: None,
     }
 }
 

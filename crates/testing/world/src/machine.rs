@@ -174,6 +174,7 @@ impl<'a> Machine<'a> {
             plan: None,
             list: None,
             author: None,
+            outage: None,
         };
         process.enter(|| live.maintenance.add_all(members(hosts).map(window).collect()))
     }

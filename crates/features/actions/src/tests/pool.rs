@@ -214,6 +214,7 @@ impl Pool {
             plan: None,
             list: None,
             author: None,
+            outage: None,
         }]);
     }
 

@@ -32,6 +32,7 @@ fn window(since: SystemTime) -> MaintenanceWindow {
         plan: None,
         list: None,
         author: None,
+        outage: None,
     }
 }
 

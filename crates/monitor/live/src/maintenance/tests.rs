@@ -58,6 +58,7 @@ fn window(id: &str, hosts: &str, ends_in: Duration) -> MaintenanceWindow {
             plan: None,
             list: None,
             author: None,
+            outage: None,
         },
         hosts @ Hosts::Selector(_) => {
             MaintenanceWindow::planned(id, hosts.plan(None).unwrap(), reason, since, Some(until))

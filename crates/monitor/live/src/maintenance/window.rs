@@ -10,7 +10,7 @@ use heartprobe_fleet::{TargetSearch, TargetSet, matchers::LabelMatchers};
 use heartprobe_time::{calendar, calendar::Recurrence};
 use serde::{Deserialize, Serialize};
 
-use super::HostList;
+use super::{HostList, SilencedOutage};
 
 /// The last second that RFC 3339 can express: the end of a window that recurs for ever.
 pub const LAST_SECOND: u64 = 253_402_300_799;
@@ -51,6 +51,9 @@ pub struct MaintenanceWindow {
     /// Who added it, for people. Monitors of 0.10.0 neither record this nor pass it on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub author: Option<String>,
+    /// Set if it silences an incident until that recovers. The parts of a list have the same value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outage: Option<Box<SilencedOutage>>,
 }
 
 /// The selector and schedule of a window that plain labels and an immediate start cannot express.
@@ -136,6 +139,7 @@ impl MaintenanceWindow {
             plan: Some(plan.into()),
             list: None,
             author: None,
+            outage: None,
         }
     }
 

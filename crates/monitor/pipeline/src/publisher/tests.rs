@@ -400,6 +400,7 @@ fn maintenance(ended: bool) -> MaintenanceWindow {
         plan: None,
         list: None,
         author: None,
+        outage: None,
     }
 }
 

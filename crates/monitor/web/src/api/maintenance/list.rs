@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::SystemTime};
 
 use heartprobe_fleet::{Fleet, Group, TargetSearch, TargetSet};
 use heartprobe_live::{
-    maintenance::{HostList, Hosts, MaintenanceWindow},
+    maintenance::{HostList, Hosts, MaintenanceWindow, SilencedOutage},
     overview::Overview,
     snapshot::Live,
 };
@@ -73,7 +73,25 @@ pub(super) fn windows(
     let parts = parts
         .enumerate()
         .map(|(number, part)| MaintenanceWindow { id: format!("{id}@{number}"), ..part });
-    Ok((parts.collect(), notice))
+    let mut parts: Vec<_> = parts.collect();
+    if request.until_up
+        && let Some(incident) = &request.incident
+    {
+        let outage = outage_of(incident, &parts, &overview);
+        for part in &mut parts {
+            part.outage = Some(outage.clone().into());
+        }
+    }
+    Ok((parts, notice))
+}
+
+/// Describes the outage of the incident that these parts of a list silence.
+fn outage_of(id: &str, parts: &[MaintenanceWindow], overview: &Overview<'_>) -> SilencedOutage {
+    let incidents = overview.own.live.incidents.current();
+    let services = incidents.find(id).into_iter();
+    let services = services.flat_map(|one| one.services.iter().chain(&one.headline.service));
+    let lists: Vec<_> = parts.iter().filter_map(|part| part.list.as_deref()).collect();
+    SilencedOutage::new(&lists, services.cloned().collect(), &|key| overview.is_alive(key))
 }
 
 /// Returns the services that are not up, if their host answers.

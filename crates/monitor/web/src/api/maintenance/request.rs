@@ -118,6 +118,7 @@ impl MaintenanceRequest {
                 plan: None,
                 list: None,
                 author: None,
+                outage: None,
             },
             (hosts, cron) => {
                 let until = cron.is_none().then(|| since + lasts);

@@ -47,6 +47,7 @@ fn window(site: u32) -> Arc<MaintenanceWindow> {
         plan: None,
         list: None,
         author: None,
+        outage: None,
     })
 }
 
