@@ -149,6 +149,21 @@ impl<'net> Postgres<'net> {
         output(self.psql("heartprobe_reader", "heartprobe").args(["--command", sql]))
     }
 
+    /// Holds the locks of a running `pg_dump` until the returned process is dropped.
+    pub fn lock_as_backup(&self) -> Process {
+        let lock = "SET client_connection_check_interval = 100; BEGIN;
+            LOCK heartprobe_data.clusters, heartprobe_data.outages, heartprobe_data.incidents,
+                heartprobe_data.sums IN ACCESS SHARE MODE";
+        let mut command = self.psql("heartprobe", "heartprobe");
+        for step in [lock, r"\warn locked", "SELECT pg_sleep(600)"] {
+            command.args(["--command", step]);
+        }
+        let backup = Process::start(self.namespace, &mut command);
+        let locked = poll(WITHIN, || backup.stderr().contains("locked").then_some(()));
+        assert!(locked.is_some(), "{}", backup.stderr());
+        backup
+    }
+
     /// Makes a backup of the archive.
     pub fn dump(&self) {
         self.use_backup("pg_dump", &["--format=custom", "--file"]);

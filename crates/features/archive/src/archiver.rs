@@ -76,11 +76,15 @@ impl Archiver {
         OwnCluster { name: &self.settings.cluster, identity: self.history.live.identity.id() }
     }
 
-    /// Returns when the connection fails, or this monitor stops writing.
-    async fn use_connection(&self) -> Result<(), ArchiveError> {
+    async fn connect(&self) -> Result<Database, ArchiveError> {
         let interval = self.settings.interval();
         let limits = Limits { answer: ANSWER_TIMEOUT, idle: interval * (BREAK + 1) };
-        let database = Database::connect(&self.settings, limits).await?;
+        Database::connect(&self.settings, limits).await
+    }
+
+    /// Returns when the connection fails, or this monitor stops writing.
+    async fn use_connection(&self) -> Result<(), ArchiveError> {
+        let database = self.connect().await?;
         let (role, cluster) = self.wait_for_turn(&database).await?;
         // This creates the row with the cursor.
         let (identity, _) = self.beat(&database, &cluster).await?;
@@ -113,7 +117,7 @@ impl Archiver {
             };
             let leads = role == Role::Leader;
             if wanted.is_some() {
-                schema::migrate(database).await?;
+                schema::migrate(database, schema::FOR_HEARTBEATS).await?;
             }
             claim::release(database).await?;
             if let Some(wanted) = wanted
@@ -170,11 +174,24 @@ impl Archiver {
         }
     }
 
+    /// Takes the steps of the schema that heartbeats do not need.
+    async fn complete_schema(&self, database: &Database) -> Result<(), ArchiveError> {
+        if schema::version(database).await? >= schema::LATEST {
+            return Ok(());
+        }
+        // On the shared connection, a failed transaction would take the heartbeats with it.
+        let separate = self.connect().await?;
+        schema::migrate(&separate, schema::LATEST).await
+    }
+
     async fn keep_uploading(&self, database: &Database, cluster: &str) -> Infallible {
         let mut upload = Upload::new(database, cluster, &self.settings, &self.history);
         loop {
             let began = Instant::now();
-            let result = upload.run().await;
+            let result = match self.complete_schema(database).await {
+                Ok(()) => upload.run().await,
+                Err(error) => Err(error),
+            };
             self.board.note(Task::Upload, result.as_ref().err());
             self.board.note(Task::Rows, upload.refusal().as_ref());
             // A large history is not read without a pause.

@@ -12,6 +12,12 @@ const MIGRATIONS: [&str; 3] = [
     include_str!("sql/schema-3.sql"),
 ];
 
+/// The version that heartbeats need. Later steps can wait for a backup without silencing a cluster.
+pub(crate) const FOR_HEARTBEATS: usize = 2;
+
+/// The version that uploads need.
+pub(crate) const LATEST: usize = MIGRATIONS.len();
+
 /// The leaders of several clusters may start at once.
 const BEGIN: &str = "BEGIN; SELECT pg_advisory_xact_lock(hashtextextended('heartprobe schema', 0))";
 
@@ -20,20 +26,26 @@ const IS_RESTORING: &str = "
     SELECT EXISTS (SELECT FROM pg_stat_activity
         WHERE datname = current_database() AND application_name = 'pg_restore')::text";
 
-/// Brings the schema up to date in one transaction. After an error the connection must be dropped.
-pub(crate) async fn migrate(database: &Database) -> Result<(), ArchiveError> {
-    database.run_script(BEGIN).await?;
+/// Returns the version of the schema in the database, which is 0 without one.
+pub(crate) async fn version(database: &Database) -> Result<usize, ArchiveError> {
     let exists = "SELECT (to_regclass('heartprobe_data.migrations') IS NOT NULL)::text";
-    let mut current = 0;
-    if database.ask(exists, &[]).await? {
-        let version = "SELECT max(version)::text FROM heartprobe_data.migrations";
-        let version: Option<usize> = database.ask(version, &[]).await?;
-        current = version.ok_or(ArchiveError::Restoring)?;
+    if !database.ask::<bool>(exists, &[]).await? {
+        return Ok(0);
     }
-    if current < MIGRATIONS.len() && database.ask(IS_RESTORING, &[]).await? {
+    let version = "SELECT max(version)::text FROM heartprobe_data.migrations";
+    let version: Option<usize> = database.ask(version, &[]).await?;
+    version.ok_or(ArchiveError::Restoring)
+}
+
+/// Brings the schema up to the `wanted` version in one transaction. After an error the connection
+/// must be dropped.
+pub(crate) async fn migrate(database: &Database, wanted: usize) -> Result<(), ArchiveError> {
+    database.run_script(BEGIN).await?;
+    let current = version(database).await?;
+    if current < wanted && database.ask(IS_RESTORING, &[]).await? {
         return Err(ArchiveError::Restoring);
     }
-    for (version, migration) in (1_u32..).zip(MIGRATIONS).skip(current) {
+    for (version, migration) in (1_u32..).zip(&MIGRATIONS[..wanted]).skip(current) {
         database.run_script(migration).await?;
         let record = "INSERT INTO heartprobe_data.migrations VALUES ($1::int, now())";
         database.run(record, &[&version.to_string()]).await?;

@@ -46,6 +46,29 @@ fn archive_of_0_5_0_is_migrated_and_repaired_after_a_restore() {
     assert_migrated_and_repaired(include_str!("archive-0.5.0.sql"));
 }
 
+#[test]
+fn heartbeats_continue_while_a_migration_waits_for_a_backup() {
+    require_root!("postgres");
+    let net = Net::new();
+    let files = folder();
+    let database = Postgres::start(&net.fleet, ADDRESS);
+    database.change(include_str!("archive-0.5.0.sql"));
+    let backup = database.lock_as_backup();
+    let fleet = Racks::start(&net, 6, 4);
+    let config =
+        fleet.configure(files.path()) + FAST + &database.section("fra", "silent_after: 6s");
+    let daemon = Daemon::run_in(files, &net.monitor, &config);
+    until_printed(&net.monitor, "status", "a backup or a long transaction holds a lock");
+    fleet.kill(&host(1, 1));
+    let down = "SELECT down FROM heartprobe.clusters WHERE cluster = 'fra'";
+    until_rows(&database, down, "1", &daemon);
+    assert_eq!(database.change("SELECT max(version) FROM heartprobe_data.migrations"), "2");
+
+    drop(backup);
+    let outages = "SELECT target FROM heartprobe.outages WHERE cluster = 'fra'";
+    until_rows(&database, outages, &host(1, 1), &daemon);
+}
+
 fn assert_migrated_and_repaired(dump: &str) {
     let net = Net::new();
     let files = folder();
