@@ -6,3 +6,4 @@ pub mod health;
 pub mod health_status;
 pub mod notes;
 pub mod receipts;
+mod shared_answers;

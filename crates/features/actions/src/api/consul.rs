@@ -31,7 +31,10 @@ use tokio::{
 
 use crate::{
     ActionLimits,
-    api::health_status::{as_json, status},
+    api::{
+        health_status::{as_json, status},
+        shared_answers::{Answer, SharedAnswers},
+    },
     decision::drain::{Claim, Health, Match, Pool, PoolHost, Traffic},
 };
 
@@ -56,6 +59,8 @@ struct Catalog {
     live: Arc<Live>,
     /// The last fleet seen, and its number. A shared fleet keeps its own version when only addresses change.
     fleet: Mutex<(Weak<Fleet>, u64)>,
+    /// All blocking queries wake at once when a verdict changes.
+    answers: SharedAnswers,
 }
 
 impl Catalog {
@@ -85,7 +90,7 @@ pub(crate) fn router(live: Arc<Live>) -> Router {
         .route("/v1/catalog/services", get(groups))
         .route_layer(from_fn_with_state(live.clone(), require_fleet))
         .route("/v1/agent/self", get(own))
-        .with_state(Arc::new(Catalog { live, fleet }))
+        .with_state(Arc::new(Catalog { live, fleet, answers: SharedAnswers::default() }))
 }
 
 /// Refuses requests until the first fleet is published, which can be after the web server has
@@ -106,7 +111,8 @@ async fn health(
     wait_for_change(&catalog, &query, |changed| changed == group).await;
     let passing = query.get(PASSING).map(|value| value.to_ascii_lowercase());
     let is_filtered = passing.is_some_and(|value| !matches!(&*value, "0" | "f" | "false"));
-    search(catalog, group, move |overview, group| {
+    let question = format!("health {is_filtered} {group}");
+    search(&catalog, question, group, move |overview, group| {
         let entries = with_status(overview, members(overview, group).collect())
             .into_iter()
             .filter_map(|(reading, status)| {
@@ -114,7 +120,7 @@ async fn health(
                 (!is_filtered || status == PASSING)
                     .then(|| instance().health_entry(&reading, status))
             });
-        entries.collect()
+        json_array(entries)
     })
     .await
 }
@@ -128,24 +134,17 @@ async fn checks(
 ) -> Response {
     wait_for_change(&catalog, &query, |_| true).await;
     let started = Instant::now();
-    let answer = in_background(move || {
-        let index = catalog.index();
-        let overview = catalog.live.overview();
+    let answer = in_background(&catalog, format!("checks {wanted}"), move |overview| {
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         for (host, target) in overview.fleet.iter() {
             let group = overview.fleet.class_of(target).group;
             groups.entry(group).or_default().extend(overview.target(host));
         }
-        let checks = groups.into_values().flat_map(|group| with_status(&overview, group));
+        let checks = groups.into_values().flat_map(|group| with_status(overview, group));
         let checks = checks.filter(|(_, status)| wanted == "any" || wanted == *status);
-        // The values of a whole fleet would take many times the memory of their text.
-        let mut body = String::from("[");
-        for (reading, status) in checks {
-            let check = Instance::new(&overview.fleet, reading.target).check(&reading, status);
-            let comma = if body.len() > 1 { "," } else { "" };
-            body.extend([comma, &check.to_string()]);
-        }
-        with_index(index, body + "]")
+        Ok(json_array(checks.map(|(reading, status)| {
+            Instance::new(&overview.fleet, reading.target).check(&reading, status)
+        })))
     });
     let answer = answer.await;
     // A client asks again at once, and a large fleet always changes.
@@ -216,10 +215,10 @@ async fn instances(
     Query(query): Query<Parameters>,
 ) -> Response {
     wait_for_change(&catalog, &query, |changed| changed == group).await;
-    search(catalog, group, move |overview, group| {
-        members(overview, group)
-            .map(|reading| Instance::new(&overview.fleet, reading.target).catalog_entry())
-            .collect()
+    search(&catalog, format!("instances {group}"), group, move |overview, group| {
+        let instances = members(overview, group);
+        let instances = instances.map(|reading| Instance::new(&overview.fleet, reading.target));
+        json_array(instances.map(|instance| instance.catalog_entry()))
     })
     .await
 }
@@ -234,7 +233,7 @@ async fn groups(
     let fleet = catalog.live.whole_fleet();
     let groups = fleet.groups.iter().filter(|group| !group.gone);
     let groups = groups.map(|group| (group.name.to_string(), json!([])));
-    with_index(index, Value::Object(groups.collect()).to_string())
+    with_index(Answer { index, body: Value::Object(groups.collect()).to_string().into() })
 }
 
 async fn own() -> Response {
@@ -245,28 +244,49 @@ async fn own() -> Response {
 
 /// Answers with a list about one group.
 async fn search(
-    catalog: Arc<Catalog>,
+    catalog: &Arc<Catalog>,
+    question: String,
     group: String,
-    list: impl FnOnce(&Overview<'_>, &str) -> Value + Send + 'static,
+    list: impl FnOnce(&Overview<'_>, &str) -> String + Send + 'static,
 ) -> Response {
-    in_background(move || {
-        let index = catalog.index();
-        let overview = catalog.live.overview();
-        match overview.fleet.unread_list_of(&group) {
-            // After an error clients keep the instances that they know.
-            Some(list) => (StatusCode::SERVICE_UNAVAILABLE, format!("{list}\n")).into_response(),
-            None => with_index(index, list(&overview, &group).to_string()),
-        }
+    in_background(catalog, question, move |overview| match overview.fleet.unread_list_of(&group) {
+        // After an error clients keep the instances that they know.
+        Some(list) => Err(list.to_string()),
+        None => Ok(list(overview, &group)),
     })
     .await
 }
 
 /// Answers on another thread: going through a large fleet takes a while.
-async fn in_background(answer: impl FnOnce() -> Response + Send + 'static) -> Response {
-    let found = threads::run_at_low_priority(&threads::SEARCHES, answer);
-    found.await.unwrap_or_else(|error| {
-        (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")).into_response()
-    })
+async fn in_background(
+    catalog: &Arc<Catalog>,
+    question: String,
+    list: impl FnOnce(&Overview<'_>) -> Result<String, String> + Send + 'static,
+) -> Response {
+    let source = catalog.clone();
+    let make = async {
+        let found = threads::run_at_low_priority(&threads::SEARCHES, move || {
+            let index = source.index();
+            let body = list(&source.live.overview())?;
+            Ok(Answer { index, body: body.into() })
+        });
+        found.await.map_err(|error| error.to_string())?
+    };
+    match catalog.answers.get::<String>(question, make).await {
+        Ok(answer) => with_index(answer),
+        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")).into_response(),
+    }
+}
+
+/// Writes one value at a time. The values of a whole fleet would take many times the memory of
+/// their text.
+fn json_array(values: impl Iterator<Item = Value>) -> String {
+    let mut text = String::from("[");
+    for value in values {
+        let comma = if text.len() > 1 { "," } else { "" };
+        text.extend([comma, &value.to_string()]);
+    }
+    text + "]"
 }
 
 fn members<'a>(
@@ -348,7 +368,7 @@ impl Instance {
     }
 }
 
-fn with_index(index: u64, json: String) -> Response {
+fn with_index(Answer { index, body }: Answer) -> Response {
     // Client libraries parse all three of Consul's headers.
     let headers = [
         ("content-type", "application/json".to_owned()),
@@ -356,7 +376,7 @@ fn with_index(index: u64, json: String) -> Response {
         ("x-consul-knownleader", "true".to_owned()),
         ("x-consul-lastcontact", "0".to_owned()),
     ];
-    (headers, json).into_response()
+    (headers, body).into_response()
 }
 
 /// Waits for a new [generation](Catalog::generation) or a change in a group after the `index` of the query, for as long as its `wait` says.
