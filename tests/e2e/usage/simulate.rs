@@ -165,7 +165,7 @@ fn overloaded_monitor_is_reported_by_exit_code_1() {
     let pace = line(&report, "pace").split_whitespace().nth(1).unwrap();
     assert_ne!(pace, "100%", "{report}");
     assert!(line(&report, "margin").contains(" none;"), "{report}");
-    assert!(report.ends_with("not good: see above\n"), "{report}");
+    assert!(line(&report, "not good").contains("pace of pings: "), "{report}");
 }
 
 #[test]

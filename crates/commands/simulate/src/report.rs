@@ -218,15 +218,36 @@ pub struct SimulationReport {
 impl SimulationReport {
     /// Returns whether the monitor did everything right.
     pub fn is_good(&self) -> bool {
-        self.lost == 0
-            && self.beats.is_good()
-            && self.beats.pace() >= MIN_PACE
-            && self.unsent() == 0
-            && self.pace() >= MIN_PACE
-            && self.judge.wrong.is_empty()
-            && self.judge.late.is_empty()
-            && self.judge.unknown.is_empty()
-            && self.stop.is_some_and(|time| time <= MAX_STOP)
+        self.failures().is_empty()
+    }
+
+    /// Names each condition of a good run that was not met.
+    fn failures(&self) -> Vec<String> {
+        let counts = [
+            ("lost pings", self.lost),
+            ("unsent pings", self.unsent()),
+            ("false verdicts", self.judge.wrong.len() as u64),
+            ("late verdicts", self.judge.late.len() as u64),
+            ("missing verdicts", self.judge.unknown.len() as u64),
+            ("wrong acks", self.beats.counts.wrong_acks),
+            ("heartbeats without an ack", self.beats.counts.unacknowledged),
+            ("heartbeats lost in an overflow", self.beats.overflows),
+        ];
+        let mut failures = Vec::new();
+        for (name, count) in counts {
+            if count > 0 {
+                failures.push(format!("{name}: {count}"));
+            }
+        }
+        for (name, pace) in [("pings", self.pace()), ("heartbeats", self.beats.pace())] {
+            if pace < MIN_PACE {
+                failures.push(format!("pace of {name}: {:.0}%", (pace * 100.0).floor()));
+            }
+        }
+        if self.stop.is_none_or(|time| time > MAX_STOP) {
+            failures.push(format!("the monitor did not stop within {MAX_STOP:?}"));
+        }
+        failures
     }
 
     fn unsent(&self) -> u64 {
@@ -423,10 +444,11 @@ impl fmt::Display for SimulationReport {
         self.mistakes(f)?;
         self.verdicts(f)?;
         write!(f, "{}", self.margin())?;
-        f.write_str(if self.is_good() {
-            "good: nothing lost, nothing unsent, no false verdict"
+        let failures = self.failures();
+        if failures.is_empty() {
+            f.write_str("good: nothing lost, nothing unsent, no false verdict")
         } else {
-            "not good: see above"
-        })
+            write!(f, "not good: {}", failures.join("; "))
+        }
     }
 }

@@ -94,11 +94,6 @@ impl BeatTraffic {
         }
     }
 
-    /// Returns whether the monitors have received and acknowledged every heartbeat.
-    pub const fn is_good(self) -> bool {
-        self.counts.wrong_acks + self.counts.unacknowledged + self.overflows == 0
-    }
-
     /// Returns the fraction of the scheduled heartbeats that were sent.
     pub fn pace(self) -> f64 {
         1.0 - self.counts.delay as f64 / self.time.max(1) as f64
