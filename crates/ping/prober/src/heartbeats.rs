@@ -238,8 +238,8 @@ impl Heartbeats {
         }
         row.set_class(class);
         if let Some(known) = self.get_mut(number) {
-            known.set_policy(service, row.newest_beat().session, now);
-            if known.address != address {
+            known.set_policy(service, row.newest_beat(), now);
+            if known.address() != address {
                 self.set_address(number, address, rows, sessions);
             }
         }
@@ -273,7 +273,7 @@ impl Heartbeats {
         // A target now has the name of these senders, so their next beats must come to the sockets.
         for other in self.owners.aliases_of(service.identity[0], services) {
             if let Some(known) = self.known.get_mut(other) {
-                known.arrival = None;
+                known.set_arrival(None);
                 self.opened.push(other);
             }
         }
@@ -300,7 +300,7 @@ impl Heartbeats {
         let Some(known) = self.get_mut(number) else {
             return;
         };
-        let before = std::mem::replace(&mut known.address, address);
+        let before = known.replace_address(address);
         if before.is_some() && address.is_some() && sessions.is_named(number) {
             // The name may belong to another host now. Closing the session brings the next beat
             // to the sockets, where its name is compared again.

@@ -171,7 +171,8 @@ impl Heartbeats {
         if fate.is_recorded()
             && let Some(known) = self.get_mut(number)
         {
-            let last = known.arrival.replace(arrival.into());
+            let last = known.arrival();
+            known.set_arrival(Some(arrival.into()));
             let mut has_changed =
                 last.is_none_or(|last| last.source != arrival.source.ip().to_canonical());
             if known.name == beat.identity() {

@@ -143,7 +143,7 @@ impl Heartbeats {
             // After a planned reboot, pongs carry the new boot before the service has started.
             let may_have_rebooted = is_restarting && sessions.state(number) != State::Dead;
             // Containers share a boot, but their senders run side by side.
-            let has_overlapped = !is_unheard && other.since + timeout < Moment(last.at);
+            let has_overlapped = !is_unheard && other.sender_since() + timeout < Moment(last.at);
             let sender = OtherSender {
                 is_listed: other.sends_from_own_address(),
                 boot: if may_have_rebooted { 0 } else { boot },

@@ -250,8 +250,8 @@ fn silence(
     let is_rotating = context.observed.sessions.uses_previous_key(service);
     let needs_socket = known.wants_acks
         || is_rotating
-        || known.arrival.is_none_or(|arrival| arrival.at >= last_beat);
-    let is_ipv6 = match known.arrival {
+        || known.arrival().is_none_or(|arrival| arrival.at >= last_beat);
+    let is_ipv6 = match known.arrival() {
         Some(arrival) => arrival.source.is_ipv6(),
         None => host.address().is_some_and(|(ip, _)| ip.v4().is_none()),
     };
@@ -259,7 +259,7 @@ fn silence(
     let port = beats.map(|beats| Port { is_ipv6, number: beats.get() });
     let uninterrupted = context.outages.uninterrupted_since(port);
     let receives_since = links_work_since.map(|since| since.max(uninterrupted));
-    let last = last_beat.max(known.begun);
+    let last = last_beat.max(known.begun());
     let stopped = context.observed.long_stop.get().copied().unwrap_or_default();
     // The limits already contain what earlier terms allowed.
     let first_counted = last.max(known.stricter_since);

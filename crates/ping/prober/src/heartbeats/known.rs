@@ -73,7 +73,8 @@ impl<'a> ServicesView<'a> {
         let known = self.get(number)?;
         let is_renamed =
             self.sessions.is_named(number) && self.row(number).identity() != known.name;
-        let source = known.arrival?.source;
-        (known.claim().is_none() && !is_renamed && known.address == Some(source)).then_some(source)
+        let source = known.arrival()?.source;
+        (known.claim().is_none() && !is_renamed && known.address() == Some(source))
+            .then_some(source)
     }
 }

@@ -33,14 +33,14 @@ fn store_interface(context: &Context, service: ServiceIndex, known: &ServiceSess
     let check = &context.observed.table.hosts()[context.observed.sessions.row_index(service)];
     if at == Moment(0) || known.is_from_peer {
         check.set_interface(InterfaceIndex::default());
-    } else if let Some(arrival) = known.arrival.filter(|arrival| arrival.at >= at) {
+    } else if let Some(arrival) = known.arrival().filter(|arrival| arrival.at >= at) {
         check.set_interface(arrival.interface);
     }
 }
 
 /// Returns whether this run has received a beat of a service, and so knows its link.
 pub(super) fn has_link(context: &Context, service: ServiceIndex, known: &ServiceSession) -> bool {
-    known.arrival.is_some() || last_beat(context, service).0.is_known()
+    known.arrival().is_some() || last_beat(context, service).0.is_known()
 }
 
 /// Returns the VLAN of the beats that `receiver` gets. eBPF sees only the VLAN's parent, so the
@@ -52,7 +52,7 @@ fn vlan_of_beats(
     receiver: InterfaceIndex,
 ) -> Option<InterfaceIndex> {
     let is_vlan = |&link: &_| outages.is_on(link, receiver) && !outages.is_on(receiver, link);
-    match known.arrival {
+    match known.arrival() {
         Some(arrival) => Some(arrival.interface).filter(is_vlan),
         None => host.interfaces().into_iter().find(is_vlan),
     }
@@ -159,7 +159,7 @@ impl Heartbeats {
         let others = self.interfaces.iter().copied();
         let others = outages.works_since(others.filter(|&index| outages.exists(index)), host);
         let since = since.max(others.map_err(|interface| interface.index)?);
-        let routed = match known.address {
+        let routed = match known.address() {
             _ if host.outgoing.is_known() || host.heard > Moment(0) => Some(since),
             Some(_) if outages.knows_routes() => None,
             _ => outages.any_works_since(),

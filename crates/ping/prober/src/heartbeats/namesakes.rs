@@ -1,7 +1,10 @@
 //! Applies what a beat with a shared host name means for the services of all those hosts.
 
 use heartprobe_fleet::BeatsFrom;
-use heartprobe_rows::{engine::Arrival, sessions::Sessions};
+use heartprobe_rows::{
+    engine::Arrival,
+    sessions::{Sessions, SharedDetails},
+};
 use probe_common::{
     beat::{Beat, BeatFate},
     index::ServiceIndex,
@@ -78,7 +81,9 @@ impl Heartbeats {
                 is_first_beat && row.boot() == message.boot && !known.sends_from_own_address();
             let may_be_wrong = known.is_contested() && known.beats_from == BeatsFrom::Any;
             if may_be_wrong && (known.epoch == message.epoch || is_same_boot) {
-                (known.epoch, known.details, known.arrival) = Default::default();
+                known.epoch = 0;
+                known.details = SharedDetails::default();
+                known.set_arrival(None);
                 sessions.forget_sender(number);
                 row.close_session();
             }

@@ -24,7 +24,7 @@ use probe_common::{
 
 pub(super) use self::sources::NamesakeMatch;
 use self::{chains::ServiceChains, identities::IdentityIndex, sources::SourceIndex};
-use super::{known::ServicesView, session::ServiceSession};
+use super::known::ServicesView;
 
 /// A change of the directory by which the kernel finds services.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,7 +121,7 @@ impl BeatOwners {
         candidates.filter(move |&number| {
             services
                 .get(number)
-                .is_some_and(|known| (known.address, known.name[1]) == (Some(ip), service))
+                .is_some_and(|known| (known.address(), known.name[1]) == (Some(ip), service))
         })
     }
 
@@ -220,9 +220,10 @@ impl BeatOwners {
     pub(super) fn move_service(&mut self, number: ServiceIndex, services: ServicesView<'_>) {
         self.drop_alias(number, services);
         self.addresses.remove(number);
-        if let Some(&ServiceSession { address: Some(ip), name: [_, service], .. }) =
-            services.get(number)
+        if let Some(known) = services.get(number)
+            && let Some(ip) = known.address()
         {
+            let [_, service] = known.name;
             for other in self.at(ip, service, services).collect::<Vec<_>>() {
                 self.drop_alias(other, services);
             }

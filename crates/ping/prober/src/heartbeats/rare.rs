@@ -13,6 +13,10 @@ pub(super) struct Rare(Option<Box<RareState>>);
 #[derive(Default)]
 pub(super) struct RareState {
     pub(super) sources: BeatSources,
+    /// The source of the last beat at a socket, unless that is the address of the host.
+    pub(super) other_source: Option<IpAddr>,
+    /// Since when it is configured, if its policy became stricter before any beat had arrived.
+    pub(super) begun: Moment,
     /// The silence of earlier runs, and the time of the beat that it followed.
     pub(super) carried: (CarriedSilence, Moment),
     /// Until when a beat that may have been its own excuses its silence.

@@ -34,30 +34,34 @@ use crate::interruptions::BeatRhythm;
 /// How far the remembered time of a sender may lag behind its newest beat.
 const MAX_SENDER_LAG: Duration = Duration::from_hours(24);
 
-/// One service.
+const MILLISECOND: u64 = 1_000_000;
+
+/// One service. A large fleet has a million of these, so what few of them need is in [`Rare`].
 #[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub(crate) struct ServiceSession {
     pub(crate) target: TargetIndex,
     expected: Arc<ExpectedService>,
     pub(crate) beats_from: BeatsFrom,
-    /// Since when it is configured.
-    pub(crate) begun: Moment,
-    /// When a reload last made its policy stricter.
+    /// When a reload last made its policy stricter, or else since when it is configured.
     pub(crate) stricter_since: Moment,
+    /// Whether a reload has done that.
+    is_stricter: bool,
     /// Until when its beats may have been missed: no monitor ran, or all parents of its host were dead while it was silent.
     pub(crate) hidden: Moment,
     /// Whether it was still hidden at its last check.
     pub(super) is_hidden: bool,
     /// When the last beat arrived that was looked at.
     pub(crate) checked: Moment,
-    /// How the last beat arrived that came to a socket.
-    pub(super) arrival: Option<LastArrival>,
+    /// The parts of [`Self::arrival`], other than the source.
+    has_arrival: bool,
+    arrival_interface: InterfaceIndex,
+    arrived: Moment,
     /// Whether the pongs of its host use the link of its beats, so that both should move together.
     pub(super) shares_link: bool,
     /// Whether the link of its last beat has failed, and its host has been heard since.
     pub(super) is_vouched_for: bool,
     pub(super) name: [u64; 2],
-    pub(super) address: Option<IpAddr>,
+    address: Option<IpAddr>,
     /// When to check it next; 0: never.
     pub(super) next_check: Moment,
     /// Whether it has been placed since its last check.
@@ -70,8 +74,8 @@ pub(crate) struct ServiceSession {
     pub(crate) is_from_peer: bool,
     /// Whether the first beat of its session asked for an ack.
     pub(crate) wants_acks: bool,
-    /// When the current sender began to beat; 0 if that sender has returned after being replaced.
-    pub(super) since: Moment,
+    /// How long before `first_arrival` the current sender began to beat, ms.
+    sender_age: u32,
     pub(super) rare: Rare,
     /// The first beat of the current sender that counts.
     pub(super) first_seq: u32,
@@ -79,9 +83,10 @@ pub(crate) struct ServiceSession {
     first_arrival: Moment,
     /// Missing beats up to this number count as lost.
     pub(super) settled: u32,
-    /// The number of the newest beat at an earlier check, and a time by which it had arrived.
+    /// The number of the newest beat at an earlier check, and a [time](wrapping_millis) by which
+    /// it had arrived.
     settling: u32,
-    settling_since: Moment,
+    settling_since: u32,
     /// The newest beat at the last look, and how many in a row have been late since.
     pub(super) checked_seq: u32,
     pub(super) slow: u8,
@@ -108,6 +113,11 @@ impl From<Arrival> for LastArrival {
     }
 }
 
+/// Returns a time in ms that wraps after 49 days, which suffices for measuring seconds.
+const fn wrapping_millis(time: Moment) -> u32 {
+    (time.0 / MILLISECOND) as u32
+}
+
 impl ServiceSession {
     /// No host has the broadcast address.
     const NO_SOURCE: IpAddr = IpAddr::V4(Ipv4Addr::BROADCAST);
@@ -117,12 +127,14 @@ impl ServiceSession {
             target: service.target,
             expected: service.expected.clone(),
             beats_from: BeatsFrom::default(),
-            begun: now,
             stricter_since: now,
+            is_stricter: false,
             hidden: Moment(0),
             is_hidden: false,
             checked: Moment(0),
-            arrival: None,
+            has_arrival: false,
+            arrival_interface: InterfaceIndex::default(),
+            arrived: Moment(0),
             shares_link: false,
             is_vouched_for: false,
             name: service.identity,
@@ -133,13 +145,13 @@ impl ServiceSession {
             details: SharedDetails::default(),
             is_from_peer: false,
             wants_acks: false,
-            since: now,
+            sender_age: 0,
             rare: Rare::default(),
             first_seq: 0,
             first_arrival: now,
             settled: 0,
             settling: 0,
-            settling_since: Moment(0),
+            settling_since: 0,
             checked_seq: 0,
             slow: 0,
             beats_before: 0,
@@ -152,21 +164,63 @@ impl ServiceSession {
     pub(super) fn resume(&mut self, row: &Row, lost: u32, now: Moment) {
         let newest = row.newest_beat();
         self.first_seq = newest.seq;
-        self.first_arrival = Moment(newest.at);
         self.settled = newest.seq;
         self.settling = newest.seq;
-        self.settling_since = now;
+        self.settling_since = wrapping_millis(now);
         self.checked_seq = newest.seq;
         self.lost_before = lost;
         // The newest one has been counted.
         self.beats_before = row.received().wrapping_sub(1);
         if newest.at != 0 {
             let last = Moment(newest.at);
-            self.begun = last;
             self.stricter_since = last;
             self.checked = last;
-            self.since = last;
+            self.first_arrival = last;
             self.hidden = now;
+        }
+    }
+
+    /// Returns since when it is configured, or any earlier time once a later beat has arrived.
+    pub(crate) fn begun(&self) -> Moment {
+        if self.is_stricter { self.rare.begun } else { self.stricter_since }
+    }
+
+    /// Returns when the current sender began to beat, or 49 days ago at the most. A sender that
+    /// has returned after being replaced is that old.
+    pub(super) fn sender_since(&self) -> Moment {
+        self.first_arrival.saturating_sub(u64::from(self.sender_age) * MILLISECOND)
+    }
+
+    /// Returns the address of its host.
+    pub(super) const fn address(&self) -> Option<IpAddr> {
+        self.address
+    }
+
+    /// Sets the address of its host, and returns the previous one.
+    pub(super) fn replace_address(&mut self, address: Option<IpAddr>) -> Option<IpAddr> {
+        let arrival = self.arrival();
+        let before = std::mem::replace(&mut self.address, address);
+        self.set_arrival(arrival);
+        before
+    }
+
+    /// Returns how the last beat arrived that came to a socket.
+    pub(super) fn arrival(&self) -> Option<LastArrival> {
+        let source = self.rare.other_source.or(self.address)?;
+        let arrival = LastArrival { source, interface: self.arrival_interface, at: self.arrived };
+        self.has_arrival.then_some(arrival)
+    }
+
+    pub(super) fn set_arrival(&mut self, arrival: Option<LastArrival>) {
+        self.has_arrival = arrival.is_some();
+        let Some(LastArrival { source, interface, at }) = arrival else {
+            return;
+        };
+        self.arrival_interface = interface;
+        self.arrived = at;
+        let other_source = (self.address != Some(source)).then_some(source);
+        if self.rare.other_source != other_source {
+            self.rare.edit().other_source = other_source;
         }
     }
 
@@ -178,7 +232,7 @@ impl ServiceSession {
     /// Loads it into the CPU's cache.
     #[inline]
     pub(super) fn prefetch(&self) {
-        black_box((self.arrival.is_some(), self.name[0], self.begun, self.next_check, self.slow));
+        black_box((self.arrived, self.name[0], self.stricter_since, self.next_check, self.slow));
     }
 
     /// Returns whether the service's own sender may have this address.
@@ -200,7 +254,7 @@ impl ServiceSession {
 
     /// Returns whether the last beat at a socket came from an address of the service's host.
     pub(super) fn sends_from_own_address(&self) -> bool {
-        self.arrival.is_some_and(|last| self.has_address(last.source))
+        self.arrival().is_some_and(|last| self.has_address(last.source))
     }
 
     /// Returns the service's claim, if its host has a namesake.
@@ -238,11 +292,16 @@ impl ServiceSession {
         self.expected.policy.limits(asked)
     }
 
-    /// Sets the policy at `now`. The sender asks for a session timeout of `asked` ms.
-    pub(super) fn set_policy(&mut self, service: &Service, asked: u32, now: Moment) {
-        let before = self.policy_limits(asked);
-        let after = service.policy.limits(asked);
+    /// Sets the policy at `now`. The `newest` beat may have asked for a session timeout.
+    pub(super) fn set_policy(&mut self, service: &Service, newest: NewestBeat, now: Moment) {
+        let before = self.policy_limits(newest.session);
+        let after = service.policy.limits(newest.session);
         if after.timeout < before.timeout || after.overdue < before.overdue {
+            let begun = self.begun();
+            if begun > Moment(newest.at) {
+                self.rare.edit().begun = begun;
+            }
+            self.is_stricter = true;
             self.stricter_since = now;
         }
         self.expected = service.expected.clone();
@@ -252,7 +311,7 @@ impl ServiceSession {
     /// against the service.
     pub(crate) fn limits(&self, newest: NewestBeat, state: State) -> SilenceLimits {
         let mut limits = self.policy_limits(newest.session);
-        let last = Moment(newest.at).max(self.begun);
+        let last = Moment(newest.at).max(self.begun());
         let allowed = self.stricter_since.since(last);
         limits.timeout += allowed;
         limits.announced = self.details.restart.until(newest.seq).since(last);
@@ -291,7 +350,8 @@ impl ServiceSession {
     /// Returns whether the sender of the newest beat is certainly still running at `now`: it has been beating for longer than one
     /// interval, and no beat is missing. A sender that beats once and exits does not qualify.
     pub(super) fn is_running(&self, newest: NewestBeat, now: Moment) -> bool {
-        Moment(newest.at).since(self.since) >= self.max_gap(newest) && !self.is_late(newest, now)
+        Moment(newest.at).since(self.sender_since()) >= self.max_gap(newest)
+            && !self.is_late(newest, now)
     }
 
     /// Assumes that a hidden service stayed hidden until a punctual poll before `now`. This poll
@@ -342,8 +402,9 @@ impl ServiceSession {
         duplicate.source = source;
         duplicate.last = now;
         duplicate.reported |= now.since(duplicate.since) >= timeout;
-        let current = self.arrival?.source;
-        duplicate.reported.then_some([current, source])
+        let is_reported = duplicate.reported;
+        let current = self.arrival()?.source;
+        is_reported.then_some([current, source])
     }
 
     /// Processes a beat in which another process announces a restart of this service at `now`. The service's own sender may keep
@@ -385,9 +446,13 @@ impl ServiceSession {
         if is_another {
             self.details.edit().senders.retire(epoch);
         }
-        if !is_same {
-            self.since = if is_back { Moment(0) } else { now };
-        }
+        self.sender_age = if is_same {
+            u32::try_from(now.since(self.sender_since()) / MILLISECOND).unwrap_or(u32::MAX)
+        } else if is_back {
+            u32::MAX
+        } else {
+            0
+        };
         self.epoch = first.epoch;
         self.details.keep_only_senders();
         if self.rare.stray_epoch == first.epoch {
@@ -398,7 +463,7 @@ impl ServiceSession {
         self.first_arrival = now;
         self.settled = first.seq;
         self.settling = first.seq;
-        self.settling_since = now;
+        self.settling_since = wrapping_millis(now);
         self.beats_before = row.received();
         self.lost_before = lost;
         if is_same || is_back {
@@ -426,12 +491,13 @@ impl ServiceSession {
 
     /// Marks gaps as final if later beats arrived long enough before `now`.
     pub(crate) fn settle(&mut self, last: NewestBeat, now: Moment) {
+        let waited = wrapping_millis(now).wrapping_sub(self.settling_since);
         if now.since(Moment(last.at)) >= nanos(SETTLED) {
             self.settled = last.seq;
-        } else if now.since(self.settling_since) >= nanos(SETTLED) {
+        } else if u64::from(waited) * MILLISECOND >= nanos(SETTLED) {
             self.settled = self.settling;
             self.settling = last.seq;
-            self.settling_since = now;
+            self.settling_since = wrapping_millis(now);
         }
     }
 
@@ -450,4 +516,9 @@ impl ServiceSession {
         let missing = sent.saturating_sub(came).saturating_sub(may_arrive);
         self.lost_before.saturating_add(missing)
     }
+}
+
+#[test]
+fn million_sessions_take_160_mb() {
+    assert_eq!(size_of::<Option<ServiceSession>>(), 160);
 }

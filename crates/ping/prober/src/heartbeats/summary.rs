@@ -69,7 +69,7 @@ impl Heartbeats {
                     // A host that reports a failure is alive.
                     let has_failed = self.has_failed(service, sessions.row(rows, service));
                     // A service without any beat may have died with its host before it was configured.
-                    let since = known.map_or(at, |known| known.begun.max(at));
+                    let since = known.map_or(at, |known| known.begun().max(at));
                     // After a missed ping, the host or its reflector may have died with the service.
                     summary.services.outlived |= has_failed || answers && host.answered > since;
                     summary.silent = Some(service);

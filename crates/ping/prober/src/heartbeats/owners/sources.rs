@@ -12,7 +12,8 @@ use std::{
 use heartprobe_fleet::Claim;
 use probe_common::{beat::Beat, index::ServiceIndex};
 
-use super::{BeatOwners, ServiceSession, ServicesView};
+use super::{BeatOwners, ServicesView};
+use crate::heartbeats::session::ServiceSession;
 
 /// Bounds the work for one beat, because each of thousands of sites may have an `sql-1`.
 const MAX_COMPARED: usize = 64;
