@@ -458,8 +458,17 @@ fn tally(headline: &Headline) -> Option<String> {
         _ => "in total".to_owned(),
     };
     let verb = if down == 1 { "is" } else { "are" };
-    let state = if headline.kind.is_of_services() { "out of service" } else { "down" };
-    Some(format!("{place}, {} of {} {verb} {state} now", number(down), hosts(total)))
+    let part = format!("{} of {}", number(down), hosts(total));
+    // A host whose service has failed may still do its main work.
+    Some(match (headline.kind, &headline.service) {
+        (IncidentKind::Service, Some(service)) => {
+            format!("{place}, {service} is down on {part} now")
+        }
+        (IncidentKind::Service | IncidentKind::Zombie, _) => {
+            format!("{place}, {part} {verb} affected now")
+        }
+        _ => format!("{place}, {part} {verb} down now"),
+    })
 }
 
 /// Returns the first `most` names of a list: `web-1, web-2 and 16 more`.

@@ -41,14 +41,25 @@ fn service_and_death_wait_for_their_deadline_and_count_themselves() {
         hosts.run(150);
     });
     let expected = [
-        (120, "app on 1: down since 00:10 UTC", "1 of 6 hosts is out of service now"),
+        (120, "app on 1: down since 00:10 UTC", "app is down on 1 of 6 hosts now"),
         (270, "2: down since 00:12 UTC", "1 of 6 hosts is down now"),
-        (420, "app on 3: down since 00:15 UTC", "3 of 6 hosts are out of service now"),
+        (420, "app on 3: down since 00:15 UTC", "app is down on 3 of 6 hosts now"),
     ];
     assert_eq!(rules(&pages), [Rule::Deadline; 3]);
     for ((time, _, text), (due, start, end)) in pages.iter().zip(expected) {
         assert!(*time == due && text.starts_with(start) && text.ends_with(end), "{time} {text}");
     }
+}
+
+#[test]
+fn total_counts_a_known_dead_service_and_no_other_service() {
+    let pages = play(6, WEB, |hosts| {
+        hosts.set([4], "app", Some(ServiceState::KnownDead));
+        hosts.run(10);
+        hosts.fail([5], "app");
+        hosts.run(150);
+    });
+    assert!(pages[0].2.ends_with("in group web, app is down on 2 of 6 hosts now"), "{pages:?}");
 }
 
 #[test]
