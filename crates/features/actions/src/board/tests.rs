@@ -181,7 +181,7 @@ fn old_drain_counts_only_if_it_lasted_into_the_outage() {
     drains(&board, &[]);
     board.log.add(record("a", 60, Drain, Ended));
     assert_eq!(tried(&board, &outage), "the drain was lifted at 04:27:40");
-    assert_eq!(tried(&board, &closed(outage, 60)), "drained at 03:26:40");
+    assert_eq!(tried(&board, &closed(outage, 60)), "drained; the drain was lifted at 04:27:40");
 }
 
 #[test]

@@ -63,9 +63,12 @@ impl ActionBoard {
             let text = attempts.text(host_count, max_exact);
             (attempts.last, attempts.runs, text)
         });
-        let ends = if is_open { drains.ends() } else { Vec::new() };
+        let ends = drains.ends();
         let ended = ends.iter().map(|end| end.time).max().map(|time| {
             let text = drains::ended_text(has_several_hosts(incident));
+            if !is_open {
+                return (time, text.to_owned());
+            }
             // The limit applies now. No record says whether it also ended the drains.
             let limit = ends.iter().find_map(|end| Some(self.limit_on(end)?.text(&end.rule)));
             (time, limit.map_or_else(|| text.to_owned(), |limit| format!("{limit}; {text}")))

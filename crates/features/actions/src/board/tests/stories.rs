@@ -46,7 +46,10 @@ fn open_incident_counts_the_hosts_that_are_drained_now() {
     drain_all(&ALL[3..], 100, Started);
     assert_eq!(tried(&board, &incident), "3 hosts drained at 04:28:20");
     drain_all(&ALL[3..], 101, Ended);
-    assert_eq!(tried(&board, &closed(incident, 101)), "up to 3 hosts drained at 04:28:20");
+    assert_eq!(
+        tried(&board, &closed(incident, 101)),
+        "up to 3 hosts drained; all drains were lifted at 04:28:21"
+    );
 }
 
 #[test]
@@ -126,7 +129,7 @@ fn action_after_the_recovery_does_not_count_but_the_end_of_an_earlier_one_does()
         (100, Command, Started),
     ]);
     let mut incident = closed(outage_of(&["a"]), 60);
-    assert_eq!(tried(&board, &incident), "drained at 04:26:41");
+    assert_eq!(tried(&board, &incident), "drained; the drain was lifted at 04:27:42");
     incident.headline.ended = None;
     assert_eq!(
         rows(&board, &incident),
