@@ -20,8 +20,9 @@ use super::{
 /// Report the availability of groups, zones and targets
 ///
 /// An outage is the time in which a target was dead, a zombie or cut off. It begins when the target became critical before that, and
-/// ends when it is up or overloaded. Maintenance, the boot of a discovered target, and time that the monitor did not observe or
-/// could not judge, do not count. The report ends with the delay and loss of each site, and with their incidents.
+/// ends when it is up or overloaded. Timed maintenance, announced restarts, the boot of a discovered target, and time that the
+/// monitor did not observe or could not judge, do not count. The report ends with the delay and loss of each site, and with their
+/// incidents.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe report --since 30d

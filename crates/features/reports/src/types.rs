@@ -165,7 +165,7 @@ pub struct AvailabilityReport {
     /// That cause for programs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub facts: Option<Box<CauseFacts>>,
-    /// For how long it was in maintenance, s.
+    /// For how long it was in a timed window or an announced restart, s.
     pub maintenance_seconds: f64,
     /// For how long this monitor has no record of it, s.
     pub unobserved_seconds: f64,

@@ -26,7 +26,7 @@ pub struct Availability {
     /// Time dead, zombie or cut off. Includes `critical` periods directly before and after,
     /// and [lapses](LapseKind) beyond their allowance.
     pub down: u64,
-    /// Time in maintenance, whatever the state.
+    /// Time in maintenance, whatever the state, and in announced restarts within their allowance.
     pub maintenance: u64,
     /// Time in which the monitor could not judge the target, or the target was booting.
     pub unknown: u64,
@@ -118,6 +118,8 @@ enum Condition {
         cause: u32,
     },
     Unknown,
+    /// In an announced restart, which counts as maintenance.
+    Restarting,
     /// Not configured.
     Absent,
 }
@@ -203,17 +205,19 @@ impl StateTimeline {
         self.count_lapses();
     }
 
-    /// Turns the lapses beyond their allowance into downtime.
+    /// Turns the lapses beyond their allowance into downtime, and other restarts into maintenance.
     fn count_lapses(&mut self) {
         let known = self.stretches.len();
         for lapse in lapses::beyond_allowance(&self.lapses) {
             let Lapse { outage, cause, .. } = *lapse;
             self.stretches.push((lapse.time.clone(), Condition::Down { outage, cause }));
         }
+        let restarts = self.lapses.iter().filter(|lapse| lapse.kind == LapseKind::Restart);
+        self.stretches.extend(restarts.map(|lapse| (lapse.time.clone(), Condition::Restarting)));
         if self.stretches.len() > known {
-            // A lapse replaces its unknown stretch, but not one that a death has made downtime.
+            // Of the stretches of one period, the first that is downtime remains.
             self.stretches.sort_by_key(|(time, condition)| {
-                (time.start, time.end, *condition == Condition::Unknown)
+                (time.start, time.end, !matches!(condition, Condition::Down { .. }))
             });
             self.stretches.dedup_by_key(|(time, _)| time.clone());
         }
@@ -270,13 +274,13 @@ impl StateTimeline {
         (is_dead || is_unreachable).then_some(since)
     }
 
-    /// Returns when the target was down, unknown or not configured.
+    /// Returns when the target was down, unknown, restarting or not configured.
     pub fn not_up(&self) -> TimeSet {
         self.stretches.iter().map(|(time, _)| time.clone()).collect()
     }
 
-    /// Counts the target as down wherever it was unknown or not configured within `periods`. Call
-    /// it after [`Self::end`].
+    /// Counts the target as down wherever it was not up within `periods`. Call it after
+    /// [`Self::end`].
     pub fn count_as_down(&mut self, periods: &TimeSet, cause: u32) {
         for (time, condition) in std::mem::take(&mut self.stretches) {
             if matches!(condition, Condition::Down { .. }) {

@@ -78,6 +78,7 @@ impl<'a> PeriodCounter<'a> {
             counted.up -= served;
             match *condition {
                 Condition::Unknown => counted.unknown += served,
+                Condition::Restarting => counted.maintenance += served,
                 Condition::Down { outage, cause } if served > 0 => {
                     if std::mem::replace(&mut current, outage) != outage {
                         counted.outages += 1;

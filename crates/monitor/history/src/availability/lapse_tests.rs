@@ -57,7 +57,7 @@ impl Trial {
         self
     }
 
-    /// Returns the outages, and the seconds up, down and unknown.
+    /// Returns the outages, and the seconds up, down and unknown. The rest is maintenance.
     fn report(self) -> [u64; 4] {
         let storage = tempfile::tempdir().unwrap();
         let folder = storage.path().join("events");
@@ -85,6 +85,7 @@ impl Trial {
         let outages = history.outages(0);
         let downtime: u64 = outages.iter().map(|one| one.downtime).sum();
         assert_eq!((outages.len() as u64, downtime), (sum.outages, sum.down));
+        assert_eq!(sum.up + sum.down + sum.unknown + sum.maintenance, history.counted());
         [sum.outages, sum.up / 1_000, sum.down / 1_000, sum.unknown / 1_000]
     }
 }
@@ -109,13 +110,13 @@ fn unreachable_time_is_downtime_once_it_adds_up_to_over_a_minute() {
 }
 
 #[test]
-fn reboot_loop_is_downtime_but_one_reboot_is_not() {
+fn reboot_loop_is_downtime_but_one_reboot_is_maintenance() {
     let cause = Cause::RestartAnnounced;
     let report = |count, seconds| cycles(count, State::Critical, &cause, seconds);
     assert_eq!(report(10, [90, 15]), [10, 150, 900, 0]);
-    assert_eq!(report(2, [90, 15]), [0, 210, 0, 0]);
-    assert_eq!(report(1, [1_200, 15]), [0, 1_215, 0, 0]);
-    assert_eq!(report(10, [90, 300]), [0, 3_900, 0, 0]);
+    assert_eq!(report(2, [90, 15]), [0, 30, 0, 0]);
+    assert_eq!(report(1, [1_200, 15]), [0, 15, 0, 0]);
+    assert_eq!(report(10, [90, 300]), [0, 3_000, 0, 0]);
 }
 
 #[test]
@@ -164,5 +165,5 @@ fn one_restart_and_an_unreachable_moment_are_no_reboot_loop() {
     let trial = Trial::new().then(State::Critical, &Cause::RestartAnnounced, 1_200);
     let trial = trial.up(10).unreachable(5).up(10);
     // The restart has used up the allowance, so the five seconds count.
-    assert_eq!(trial.report(), [1, 1_220, 5, 0]);
+    assert_eq!(trial.report(), [1, 20, 5, 0]);
 }
