@@ -73,6 +73,7 @@ impl<'a> PeriodCounter<'a> {
             if *condition == Condition::Absent {
                 time = overlap(&time, &(0..self.configured));
                 counted.unobserved -= unobserved.length_within(&time);
+                counted.maintenance -= in_maintenance(&time);
             }
             let served = if time.is_empty() { 0 } else { in_service(&time) };
             counted.up -= served;
