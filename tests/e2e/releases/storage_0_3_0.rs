@@ -78,6 +78,18 @@ fn alerts(scrape: &Scrape) -> Vec<String> {
     alerts
 }
 
+/// The releases counted the outage of the known dead host as maintenance. Checks that this time
+/// has moved to the downtime of a `row`, and removes the `released` figures that follow from it.
+fn assert_silence_is_downtime(row: &Value, released: &mut Value) {
+    let released = released.as_object_mut().unwrap();
+    let [down, maintenance] = ["down_seconds", "maintenance_seconds"]
+        .map(|key| row[key].as_f64().unwrap() - released.remove(key).unwrap().as_f64().unwrap());
+    assert!(down > 60.0 && (down + maintenance).abs() < 0.001, "{row:#}");
+    for key in ["availability", "mean_outage_seconds", "longest_outage_seconds", "cause"] {
+        released.remove(key);
+    }
+}
+
 #[test]
 fn storage_of_0_3_0_is_opened_whole_and_its_incidents_continue() {
     require_root!();
@@ -110,9 +122,15 @@ pub fn assert_continued_after_kill(recording: &Recording) -> Scrape {
     let_pings_pass(&daemon, 16);
 
     let read = |name| fs::read_to_string(recording.file(name)).unwrap();
-    let answers: Value = serde_json::from_str(&read("answers.json")).unwrap();
-    for (path, released) in answers.as_object().unwrap() {
-        assert_has(&daemon.json(path), released, path);
+    let mut answers: Value = serde_json::from_str(&read("answers.json")).unwrap();
+    for (path, released) in answers.as_object_mut().unwrap() {
+        let answer = daemon.json(path);
+        // Version 0.3.0 did not record which of its windows were silences.
+        if path.starts_with("report?by=") && recording.folder != "storage_0_3_0" {
+            assert_silence_is_downtime(&answer["total"], &mut released["total"]);
+            assert_silence_is_downtime(&answer["groups"][1], &mut released["groups"][1]);
+        }
+        assert_has(&answer, released, path);
     }
     let behind = daemon.json(&format!("events?state=unknown&until={}", recording.until));
     assert_eq!(behind["events"][0]["behind"], true);

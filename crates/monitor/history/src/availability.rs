@@ -58,7 +58,7 @@ use super::{
     journal::{Journal, Span, SpanKind},
     names::TargetNumbers,
     record::{PastEvent, Record},
-    roster::{self, Listing, Membership},
+    roster::{self, Listing, Membership, PlannedWork},
     splice::{Entry, Splice},
 };
 
@@ -354,9 +354,9 @@ impl FleetHistory {
         since: u64,
     ) -> io::Result<u64> {
         let fleet = self.whole.fleet.clone();
+        let planned = PlannedWork::default().targets(&snapshot.live.maintenance, &fleet);
         // Read the open spans first: a span that ends meanwhile is then read twice, and not missed.
-        let [members, maintenance] =
-            Listing::of(&fleet, &snapshot.live.maintenance.targets(&fleet));
+        let [members, maintenance] = Listing::of(&fleet, &planned);
         let mut latest = Vec::new();
         if !self.members.is_of(&fleet) {
             let members = members.update(members.read(folder, &mut self.damage)?, self.now);

@@ -16,10 +16,11 @@ use heartprobe_verdicts::{availability::Availability, verdict::State};
 use probe_common::index::{ServiceIndex, TargetIndex};
 
 use super::{
+    compat,
     interner::Interner,
     journal::{Span, SpanKind},
     names::TargetNumbers,
-    roster::{Membership, UNTIL_UP},
+    roster::Membership,
 };
 
 /// Targets of one group that had the same labels and the same availability.
@@ -121,7 +122,6 @@ struct IndexedSpan {
     digest: u64,
     /// For a span from another monitor: the number of its copy.
     copy: Option<u32>,
-    is_until_up: bool,
 }
 
 /// For each target, the spans of the roster that list it. Targets in the same spans share one chain of them.
@@ -166,6 +166,9 @@ impl SpanIndex {
     }
 
     fn link(&mut self, mut span: Span, copy: Option<u32>, numbers: &mut TargetNumbers) {
+        if compat::is_silence(&span) {
+            return;
+        }
         let mut longer = BTreeMap::new();
         for name in span.targets.lines() {
             let number = numbers.of_listed(&span.group, name) as usize;
@@ -179,7 +182,6 @@ impl SpanIndex {
             });
         }
         let digest = digest(&span.labels);
-        let is_until_up = span.labels.contains_key(UNTIL_UP);
         if let Some(LabelFilter(keeps)) = &self.filter {
             span.labels.retain(|name, _| keeps(name));
         }
@@ -189,7 +191,6 @@ impl SpanIndex {
             labels: self.labels.number(&(span.group, span.labels)),
             digest,
             copy,
-            is_until_up,
         });
     }
 
@@ -207,24 +208,14 @@ impl SpanIndex {
 
     /// Returns when a target was in maintenance.
     pub fn maintenance(&self, number: u32) -> impl Iterator<Item = Range<u64>> {
-        self.windows(number, |_| true)
-    }
-
-    /// Returns when a parent's maintenance covered its hosts. A parent that is known dead covers none.
-    pub fn timed_maintenance(&self, number: u32) -> impl Iterator<Item = Range<u64>> {
-        self.windows(number, |span| !span.is_until_up)
-    }
-
-    fn windows(
-        &self,
-        number: u32,
-        counts: fn(&IndexedSpan) -> bool,
-    ) -> impl Iterator<Item = Range<u64>> {
-        self.of(number, SpanKind::Maintenance).filter(move |span| counts(span)).flat_map(|span| {
+        self.of(number, SpanKind::Maintenance).flat_map(|span| {
             let time = span.time.clone();
-            let copied = self.copied.iter().filter(|_| span.copy.is_none());
+            if span.copy.is_some() {
+                return vec![time];
+            }
+            let copied = self.copied.iter();
             let replaced: TimeSet = copied.map(|copied| overlap(copied, &time)).collect();
-            replaced.gaps_within(time).collect::<Vec<_>>()
+            replaced.gaps_within(time).collect()
         })
     }
 

@@ -6,6 +6,7 @@
 //! * A monitor of a release before copies existed recorded only its own shard. It neither offers
 //!   its history to peers nor answers their requests, and skips entries of the journal that it does
 //!   not know. It also replaces the snapshot of the roster without removing the changes beside it.
+//! * Releases up to 0.10.0 record and send `--until-up` windows as maintenance with a label.
 
 pub(crate) mod upgrade;
 
@@ -17,6 +18,13 @@ use heartprobe_verdicts::{
     compat,
 };
 use serde::{Deserialize, Deserializer};
+
+use crate::journal::{Span, SpanKind};
+
+/// Returns whether a span only records that the outage of its targets was silenced.
+pub(crate) fn is_silence(span: &Span) -> bool {
+    span.kind == SpanKind::Maintenance && span.labels.contains_key("until_up")
+}
 
 /// Returns the facts of a cause that has come as these `words`, with whatever facts were `known`.
 pub(crate) fn complete(known: CauseFacts, words: &str) -> CauseFacts {

@@ -21,13 +21,13 @@ pub(crate) fn planned<'a>(
 ) -> Vec<TimeSet> {
     let mut cuts: HashMap<_, _> = names.clone().map(|name| (name, Vec::new())).collect();
     let parents = numbers.known().filter(|&(name, number)| {
-        cuts.contains_key(&Some(name)) && spans.timed_maintenance(number).next().is_some()
+        cuts.contains_key(&Some(name)) && spans.maintenance(number).next().is_some()
     });
     let parents: Vec<_> = parents.map(|(name, number)| (name, TargetIndex(number))).collect();
     let behind = hosts_behind(numbers.fleet(), parents.iter().map(|&(_, parent)| parent));
     for (name, parent) in parents {
         let hosts: Vec<_> = behind[&parent].iter().map(|&host| past_of(host)).collect();
-        for window in spans.timed_maintenance(parent.0) {
+        for window in spans.maintenance(parent.0) {
             let listed = hosts.iter().filter(|(since, _)| *since <= window.start);
             let outages = listed.map(|(_, outages)| outages);
             let covered = mostly_down(outages, window.start..window.end.min(now));

@@ -6,6 +6,7 @@
 mod keeper;
 mod membership;
 mod open;
+mod planned;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,7 +23,7 @@ use heartprobe_storage::damage::Damage;
 use probe_common::index::TargetIndex;
 
 use self::open::{OpenSpans, SpanChange};
-pub use self::{keeper::keep_roster, membership::Membership};
+pub use self::{keeper::keep_roster, membership::Membership, planned::PlannedWork};
 use super::{
     journal::{CONTENT, JournalEntry, Span, SpanKind, append},
     names::TargetFinder,
@@ -30,9 +31,6 @@ use super::{
 
 /// The name of the roster folder, beside the events folder.
 const FOLDER: &str = "roster";
-
-/// The only label of a span of maintenance, if its targets are known dead.
-pub(super) const UNTIL_UP: &str = "until_up";
 
 /// A change of more targets than this rewrites the snapshot.
 const MAX_APPENDED: usize = 20_000;
@@ -44,7 +42,7 @@ pub(super) struct Update {
     pub membership: Membership,
 }
 
-/// The targets that should have an open span now: all members, or those in maintenance.
+/// The targets that should have an open span now: all members, or those in [planned work](planned).
 #[derive(Clone)]
 pub(super) struct Listing {
     pub fleet: Arc<Fleet>,
@@ -80,15 +78,15 @@ impl Listing {
     fn class(&self, index: TargetIndex) -> Option<(u32, u32)> {
         let target = self.fleet.target(index)?;
         let group = self.fleet.class_of(target).group;
-        self.maintenance.as_ref().map_or(Some((group, target.labels)), |all| {
-            Some((group, all.get(&index)?.is_until_up().into()))
-        })
+        match &self.maintenance {
+            Some(all) => all.contains_key(&index).then_some((group, 0)),
+            None => Some((group, target.labels)),
+        }
     }
 
     fn labels(&self, index: TargetIndex) -> BTreeMap<String, String> {
-        if let Some(all) = &self.maintenance {
-            let known_dead = all.get(&index).filter(|window| window.is_until_up());
-            return known_dead.map(|_| (UNTIL_UP.to_owned(), String::new())).into_iter().collect();
+        if self.maintenance.is_some() {
+            return BTreeMap::new();
         }
         self.fleet
             .target(index)

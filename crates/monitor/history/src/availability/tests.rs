@@ -147,7 +147,8 @@ fn record(seconds: &[Truth], folder: &Path) -> Live {
         }
         truth.show(&live);
         let snapshot = live.snapshot();
-        let [members, _] = Listing::of(&snapshot.fleet, &snapshot.maintenance)
+        let planned = PlannedWork::default().targets(&live.maintenance, &snapshot.fleet);
+        let [members, _] = Listing::of(&snapshot.fleet, &planned)
             .map(|present| present.record(&roster::folder(folder), 1 << 20, time).unwrap());
         live.extensions.board::<crate::HistoryBoard>().membership.store(members.into());
         before = Some(*truth);
@@ -224,7 +225,7 @@ proptest! {
 }
 
 #[test]
-fn known_dead_switch_excuses_none_of_its_hosts() {
+fn known_dead_switch_excuses_neither_itself_nor_its_hosts() {
     for (is_until_up, expected) in [(false, [1, 0, 2]), (true, [1, 2, 0])] {
         let well = Truth { is_until_up, ..Truth::default() };
         let broken = well.after((0, 0)).after((4, 0));
@@ -233,7 +234,7 @@ fn known_dead_switch_excuses_none_of_its_hosts() {
         let live = record(&[well, broken, broken], &folder);
         let counts = report(&live, &folder, 0..3, 3);
         let of = |host: &str| counts[&(host.to_owned(), "0".to_owned())];
-        assert_eq!([of("0"), of("1")], [[1, 0, 2], expected]);
+        assert_eq!([of("0"), of("1")], [expected; 2]);
     }
 }
 

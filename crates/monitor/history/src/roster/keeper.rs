@@ -9,7 +9,7 @@ use heartprobe_live::snapshot::Live;
 use heartprobe_os::threads;
 use tokio::time::sleep;
 
-use super::{Listing, folder};
+use super::{Listing, PlannedWork, folder};
 use crate::{
     HistoryBoard, HistoryFolder,
     journal::{Journal, SpanKind},
@@ -48,6 +48,7 @@ async fn keep(kind: SpanKind, live: &Live, events: &HistoryFolder) {
     let mut recorded = None::<Listing>;
     let mut first_append = None::<Instant>;
     let mut has_failed = false;
+    let mut planned = PlannedWork::default();
     loop {
         sleep(INTERVAL).await;
         // Before the fleet is read, which may be empty until the monitor is ready.
@@ -56,7 +57,8 @@ async fn keep(kind: SpanKind, live: &Live, events: &HistoryFolder) {
         }
         let fleet = live.whole_fleet();
         let began = Instant::now();
-        let maintenance = (kind == SpanKind::Maintenance).then(|| live.maintenance.targets(&fleet));
+        let maintenance =
+            (kind == SpanKind::Maintenance).then(|| planned.targets(&live.maintenance, &fleet));
         let present = Listing { fleet, maintenance };
         let is_merge_due = first_append.is_some_and(|at| at.elapsed() >= MERGE_AFTER);
         let before = recorded.replace(present.clone()).filter(|_| !is_merge_due);
