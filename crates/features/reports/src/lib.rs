@@ -88,8 +88,9 @@ async fn get_report(
     })
     .await?;
     let is_of_other_service = |incident: &Incident| {
-        let names = query.service.as_ref().zip(incident.headline.service.as_ref());
-        names.is_some_and(|(wanted, dead)| wanted != dead)
+        let failed = costs::failed_services(incident);
+        let wanted = query.service.as_deref();
+        wanted.is_some_and(|wanted| !failed.is_empty() && !failed.contains(&wanted))
     };
     let (outages, degradations): (Vec<_>, Vec<_>) = found
         .into_iter()

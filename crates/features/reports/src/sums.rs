@@ -6,7 +6,7 @@ use std::{
 };
 
 use heartprobe_history::{
-    Cohort, FleetHistory, Labels, TargetNumbers, TargetPeriod, describe_shard,
+    Cohort, FleetHistory, HistoryScope, Labels, TargetNumbers, TargetPeriod, describe_shard,
 };
 use heartprobe_incident_types::Incident;
 use heartprobe_live::{incidents::archive, snapshot::Live};
@@ -168,8 +168,12 @@ pub(super) fn make(
     let levels = settings.topology.clone();
     let is_needed = move |name: &str| is_named(name) || levels.iter().any(|level| level == name);
     let service = query.service.as_deref();
+    let mut scope = HistoryScope { service, ..HistoryScope::default() };
+    if service.is_none() {
+        scope.blamed.extend(outages.iter().flat_map(|incident| costs::failed_services(incident)));
+    }
     let history =
-        FleetHistory::read_with_labels(folder, &snapshot, &period.time, now, service, is_needed)?;
+        FleetHistory::read_with_labels(folder, &snapshot, &period.time, now, &scope, is_needed)?;
     let mut sums = Sums {
         targets: TargetSums::new(query.row_limit()),
         scopes: Scopes::new(query, &settings.topology),

@@ -381,11 +381,22 @@ impl StateTimeline {
     }
 
     /// Returns when it was down, and why.
-    pub fn outages(&self) -> impl Iterator<Item = (Range<u64>, u32)> {
+    pub fn outages(&self) -> impl Iterator<Item = (Range<u64>, u32)> + Clone {
         self.stretches.iter().filter_map(|(time, condition)| match *condition {
             Condition::Down { cause, .. } => Some((time.clone(), cause)),
             _ => None,
         })
+    }
+
+    /// Returns the end of the outage that was going on just before `at`, if there was one.
+    pub fn end_of_outage(&self, at: u64) -> Option<u64> {
+        let parts = self.stretches.iter().filter_map(|(time, condition)| match *condition {
+            Condition::Down { outage, .. } => Some((outage, time)),
+            _ => None,
+        });
+        let (last, _) = parts.clone().rfind(|(_, time)| time.start < at)?;
+        let ends = parts.filter(|&(outage, _)| outage == last).map(|(_, time)| time.end);
+        ends.max().filter(|&end| end >= at)
     }
 
     /// Returns the availability within `period`. From `configured` on, the target is known to exist even if its changes say otherwise,

@@ -19,13 +19,14 @@
 //! Reports count an `unknown` host as down if the cluster holds all of its parents dead, whichever
 //! monitors observe the parents.
 
+pub(super) mod costs;
 mod departures;
 pub(super) mod outages;
 mod service;
 mod timelines;
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     io,
     ops::Range,
     path::Path,
@@ -62,8 +63,6 @@ use super::{
     splice::{Entry, Splice},
 };
 
-/// An outage that began up to this long before an incident counts for the incident, because the host was critical first, ms.
-const LEAD: u64 = 60_000;
 /// A host that is listed again within this time continues its outage, ms.
 const REST: u64 = 300_000;
 
@@ -74,6 +73,15 @@ pub struct PastCause {
     pub words: Box<str>,
     /// Its facts.
     pub facts: CauseFacts,
+}
+
+/// Which services a reader of the history needs.
+#[derive(Debug, Default)]
+pub struct HistoryScope<'a> {
+    /// If it is set, only the hosts that had this service count, each with the service's states.
+    pub service: Option<&'a str>,
+    /// The services whose incidents are [charged](FleetHistory::downtime) with downtime of hosts.
+    pub blamed: BTreeSet<&'a str>,
 }
 
 /// The states of every target that was configured during a window of time.
@@ -92,6 +100,8 @@ pub struct FleetHistory {
     timelines: Timelines,
     /// If it is set, availability is that of this service, and not that of its hosts.
     service: Option<ServiceHistory>,
+    /// The timelines of the services of [`HistoryScope::blamed`].
+    blamed: HashMap<Box<str>, Timelines>,
     causes: Vec<PastCause>,
     /// By the words and the failed checks, which together are the whole cause.
     cause_numbers: HashMap<(Box<str>, Vec<FailedCheck>), u32>,
@@ -123,18 +133,17 @@ impl FleetHistory {
         window: &Range<u64>,
         now: u64,
     ) -> io::Result<Self> {
-        Self::read_with_labels(folder, snapshot, window, now, None, |_| true)
+        Self::read_with_labels(folder, snapshot, window, now, &HistoryScope::default(), |_| true)
     }
 
     /// Works like [`Self::read`], but past periods have only the labels whose name `is_needed`. A
     /// label that is unique to each host takes more memory than all else that is known of it.
-    /// With a `service`, only the hosts that had it count, each with the states of that service.
     pub fn read_with_labels(
         folder: &Path,
         snapshot: &Snapshot<'_>,
         window: &Range<u64>,
         now: u64,
-        service: Option<&str>,
+        scope: &HistoryScope<'_>,
         is_needed: impl Fn(&str) -> bool + Send + Sync + 'static,
     ) -> io::Result<Self> {
         let board = &snapshot.live.extensions.board::<crate::HistoryBoard>();
@@ -156,7 +165,8 @@ impl FleetHistory {
             coverage: HistoryCoverage::default(),
             numbers: TargetNumbers::new(whole.fleet.clone()),
             timelines: Timelines::default(),
-            service: service.map(|name| ServiceHistory::new(name, &whole, snapshot)),
+            service: scope.service.map(|name| ServiceHistory::new(name, &whole, snapshot)),
+            blamed: scope.blamed.iter().map(|&name| (name.into(), Timelines::default())).collect(),
             causes: vec![PastCause {
                 words: departures::CAUSE.into(),
                 facts: CauseFacts::of_text(departures::CAUSE),
@@ -197,7 +207,7 @@ impl FleetHistory {
             history.gaps.iter().cloned().chain(std::iter::once(0..complete)).collect();
         history.recorded = gaps.gaps_within(0..history.now).collect();
         history.coverage = history.epochs.coverage(window, &history.recorded, now);
-        if service.is_none() {
+        if scope.service.is_none() {
             history.hidden = history.hidden_downtime(snapshot);
         }
         Ok(history)
@@ -285,29 +295,36 @@ impl FleetHistory {
     }
 
     fn add(&mut self, event: PastEvent) {
-        let wanted = self.service.as_ref().map(|service| &service.name);
-        if event.service.is_some() && event.service.as_ref() != wanted || event.is_maintenance() {
+        if event.is_maintenance() {
             return;
         }
         let is_cut_off = event.to == Some(State::Unknown) && event.facts.kind.is_cut_off();
         let to = if is_cut_off { Some(State::Dead) } else { event.to };
-        let mut cause = 0;
-        let is_discovered = event.facts.kind == CauseKind::Discovered;
-        let lapse = event.lapse().filter(|_| event.time >= self.upgraded);
-        if lapse.is_some() || matches!(to, Some(State::Dead | State::Zombie)) {
-            cause = *self
-                .cause_numbers
-                .entry((event.cause, event.facts.checks.clone()))
-                .or_insert_with_key(|(words, _)| {
-                    let words = words.clone();
-                    let facts = event.facts;
-                    self.causes.push(PastCause { words, facts });
-                    self.causes.len() as u32 - 1
-                });
+        let lapse = if event.time >= self.upgraded { event.lapse() } else { None };
+        let mut change = StateChange { at: event.time, from: event.from, to, cause: 0 };
+        if let Some(name) = &event.service
+            && self.service.as_ref().is_none_or(|service| service.name != *name)
+        {
+            if let Some(timelines) = self.blamed.get_mut(name) {
+                let number = self.numbers.of_event(&event.group, &event.target);
+                timelines.change(number, change, lapse, &self.gaps);
+            }
+            return;
         }
         let number = self.numbers.of_event(&event.group, &event.target);
-        let change = StateChange { at: event.time, from: event.from, to, cause };
+        let is_discovered = event.facts.kind == CauseKind::Discovered;
+        let is_new_service = event.is_service_added_at_start();
+        if lapse.is_some() || matches!(to, Some(State::Dead | State::Zombie)) {
+            let last = match &mut self.service {
+                Some(service) if event.service.is_some() => service.last_cause(number),
+                _ => self.timelines.get_mut(number).cause(),
+            };
+            change.cause = self.number_cause(event.cause, event.facts, last);
+        }
         match &mut self.service {
+            Some(service) if is_new_service => {
+                return service.add_at_start(number, change, &self.gaps);
+            }
             Some(service) if event.service.is_some() => {
                 return service.change(number, change, lapse, &self.gaps);
             }
@@ -344,6 +361,19 @@ impl FleetHistory {
         if to.is_none() {
             self.timelines.pack(number);
         }
+    }
+
+    /// Returns the number of a cause. `last` is the cause of its subject's previous change.
+    fn number_cause(&mut self, words: Box<str>, facts: CauseFacts, last: u32) -> u32 {
+        // A monitor that has restarted continues a verdict without the reasons of its checks.
+        if facts.checks.is_empty() && self.causes[last as usize].words == words {
+            return last;
+        }
+        let key = (words, facts.checks.clone());
+        *self.cause_numbers.entry(key).or_insert_with_key(|(words, _)| {
+            self.causes.push(PastCause { words: words.clone(), facts });
+            self.causes.len() as u32 - 1
+        })
     }
 
     /// Reads the spans that reach beyond `since`. Returns from when on the roster is complete.
@@ -477,23 +507,6 @@ impl FleetHistory {
         &self.causes[number as usize]
     }
 
-    /// Returns for how long a target was down in the period of an incident, which is by the wall clock.
-    pub fn downtime(&self, number: u32, period: &Range<u64>) -> u64 {
-        let period = self.epochs.steady(period, &self.recorded);
-        let (timeline, maintenance) = self.timeline_of(number, State::Up);
-        let outages: TimeSet = timeline.outages().map(|(time, _)| time).collect();
-        let first = outages
-            .within(0..self.now)
-            .find(|outage| outage.end > period.start)
-            .filter(|outage| outage.start < period.end);
-        let start = first
-            .map_or(period.start, |outage| outage.start.max(period.start.saturating_sub(LEAD)));
-        let end = period.end.min(self.member_until(number).unwrap_or(0));
-        let period = start..end.max(start);
-        let counted = timeline.count(&period, &self.coverage, &maintenance, self.roster_begun());
-        counted.down
-    }
-
     /// Returns all targets that count in the window. The `snapshot` is the one with which the history was read.
     pub fn cohorts<'a>(&'a self, snapshot: &Snapshot<'_>) -> impl Iterator<Item = Cohort<'a>> {
         self.alike_targets(snapshot).filter_map(|(state, targets)| {
@@ -550,3 +563,5 @@ impl FleetHistory {
 mod lapse_tests;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod truth_tests;

@@ -53,7 +53,9 @@ use heartprobe_time::time_set::TimeSet;
 use heartprobe_verdicts::verdict::State;
 
 pub use self::{
-    availability::{FleetHistory, PastCause, outages::PastOutage},
+    availability::{
+        FleetHistory, HistoryScope, PastCause, costs::IncidentPart, outages::PastOutage,
+    },
     catch_up::HistoryTopic,
     cohorts::{Cohort, Labels, TargetPeriod},
     copies::add_copied_incidents,

@@ -35,7 +35,7 @@ pub(super) fn is_unwell(state: State) -> bool {
 /// One entry of an event file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// Recording starts or resumes. The next records list the targets that are new since the last run, and then all targets and
+    /// Recording starts or resumes. The next records list what is new since the last run, and then all targets and
     /// services that are neither up nor pending.
     Start {
         /// When recording starts, ms since the Unix epoch.
@@ -183,6 +183,11 @@ impl PastEvent {
             (State::Critical, RestartAnnounced) => Some(LapseKind::Restart),
             _ => None,
         }
+    }
+
+    /// Returns whether it adds a service that was configured while the monitor was stopped.
+    pub(crate) const fn is_service_added_at_start(&self) -> bool {
+        self.id == 0 && self.from.is_none() && self.service.is_some()
     }
 
     /// If a maintenance window begins, returns its planned end in ms since the Unix epoch. That is

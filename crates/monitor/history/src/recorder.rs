@@ -148,7 +148,7 @@ struct Recorder {
     folder: HistoryFolder,
     /// Until when all changes are on disk, Unix time.
     recorded: IntGauge,
-    /// Whether the targets that are new since the last run have been recorded.
+    /// Whether the targets and services that are new since the last run have been recorded.
     are_new_recorded: bool,
     closed: watch::Receiver<()>,
     topic: Arc<HistoryTopic>,
@@ -375,9 +375,9 @@ impl Recorder {
             .filter(|state| !(is_sharded_start && state.event(&fleet).is_some_and(is_restated)));
         let in_gap = in_gap.filter(|event| lost.is_some_and(|lost| event.time >= lost));
         (0..=newest).rev().zip(in_gap).for_each(|(id, event)| event.id = id);
-        let new_targets: Vec<_> = self.new_targets(at).collect();
+        let additions = self.additions(at);
         let states = states.iter().filter_map(|state| state.event(&fleet));
-        for event in new_targets.into_iter().chain(states) {
+        for event in additions.into_iter().chain(states) {
             records.extend(self.encode(event)?);
             // A huge outage must not push all older events out of the history.
             if records.len() as u64 > self.folder.most / 4 {
@@ -388,19 +388,18 @@ impl Recorder {
         Ok(records)
     }
 
-    /// Returns an "added" event at `at` for each target that is new since the last run, unless these are already recorded. The
-    /// last run knew only its shard, so with shards the peers' record has these events instead.
-    fn new_targets(&self, at: u64) -> impl Iterator<Item = PastEvent> {
-        let new = self
-            .live
-            .last_run
-            .new_targets
-            .get()
-            .filter(|_| !self.are_new_recorded && self.live.shared.get().is_none());
-        new.into_iter().flatten().map(move |id| {
-            let subject = Subject::Target(id.clone());
-            PastEvent::with_text(0, at, &subject, [None, Some(State::Pending)], "")
-        })
+    /// Returns an "added" event at `at` for each target and service that is new since the last run,
+    /// unless these are already recorded. The last run knew only its shard, so with shards the
+    /// peers' record has these events instead.
+    fn additions(&self, at: u64) -> Vec<PastEvent> {
+        if self.are_new_recorded || self.live.shared.get().is_some() {
+            return Vec::new();
+        }
+        let last_run = &self.live.last_run;
+        let targets = last_run.new_targets.get().into_iter().flatten().cloned();
+        let services = last_run.new_services.get().into_iter().flatten().cloned();
+        let new = targets.map(Subject::Target).chain(services.map(Subject::Service));
+        new.map(|new| PastEvent::with_text(0, at, &new, [None, Some(State::Pending)], "")).collect()
     }
 
     /// Returns a recovery event for each subject that was `unwell` at `known_until` and is up now. Without that event, the outage

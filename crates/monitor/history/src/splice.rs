@@ -145,7 +145,8 @@ impl<C> Splice<C> {
         if self.hidden_until.is_some() || !self.copies.is_empty() {
             self.own.follow(&event);
         }
-        if self.hidden_until.is_none() {
+        // The peer may get the service only with its own restart, and the roster has no services.
+        if self.hidden_until.is_none() || event.is_service_added_at_start() {
             self.emit(Entry::Event(event));
         }
     }
@@ -215,6 +216,19 @@ impl<C> Splice<C> {
         self.entries.extend(self.gap.take().map(Entry::Gap));
         self.entries.push(entry);
     }
+}
+
+#[test]
+fn copy_does_not_hide_that_a_service_is_new() {
+    use heartprobe_fleet::{ServiceId, TargetId};
+
+    let target = TargetId { group: "web".into(), target: "a".into() };
+    let service = Subject::Service(ServiceId { target, service: "api".into() });
+    let added = PastEvent::with_text(0, 20, &service, [None, Some(State::Pending)], "");
+    let mut splice = Splice::new(vec![(10..30, ())]);
+    splice.push_gap(10..20);
+    splice.push_event(added.clone());
+    assert_eq!(splice.drain().last(), Some(Entry::Event(added)));
 }
 
 #[test]

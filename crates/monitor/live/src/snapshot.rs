@@ -7,7 +7,7 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use heartprobe_fleet::{Fleet, TargetId};
+use heartprobe_fleet::{Fleet, ServiceId, TargetId};
 use heartprobe_incident_types::Incident;
 use heartprobe_os::clock;
 use heartprobe_rows::{Observed, probers::ProberHealth, table::Table};
@@ -103,6 +103,8 @@ pub struct Published {
 pub struct LastRun {
     /// The targets of the first fleet that the last run did not have. Unset if that run saved no list of targets.
     pub new_targets: OnceLock<Vec<TargetId>>,
+    /// The services that the other targets of the first fleet have gained since the last run.
+    pub new_services: OnceLock<Vec<ServiceId>>,
 }
 
 /// The fleet at one moment. Counters and verdicts are read on demand, without a lock, so reading delays no ping.

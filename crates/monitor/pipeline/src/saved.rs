@@ -16,13 +16,14 @@ mod verdicts;
 
 use std::path::Path;
 
-use heartprobe_fleet::{Fleet, FleetChange, Stage};
+use heartprobe_fleet::{Fleet, FleetChange, ServiceId, Stage};
 use heartprobe_history as history;
 use heartprobe_history::HistoryEnd;
 use heartprobe_live::snapshot::Live;
 use heartprobe_os::clock;
 use heartprobe_storage::disk;
 use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
 
 pub use self::{counters::SavedCounters, saver::StateSaver, verdicts::SavedVerdicts};
@@ -80,6 +81,7 @@ impl SavedState {
             // It is set only here.
             let _ =
                 live.last_run.new_targets.set(new.map(|(_, target)| fleet.id_of(target)).collect());
+            let _ = live.last_run.new_services.set(new_services(live, fleet, &is_known));
         }
     }
 
@@ -118,6 +120,25 @@ impl SavedState {
         let counters = self.counters.as_ref()?;
         Some(counters.restore_targets(live, fleet, self.verdicts.is_some(), is_wanted))
     }
+}
+
+/// Returns the services of known targets for which the last run has left no session, silence or
+/// verdict. Call it after these are restored.
+fn new_services(live: &Live, fleet: &Fleet, is_known: &[bool]) -> Vec<ServiceId> {
+    let sessions = &live.observed.sessions;
+    let rows = live.observed.table.rows();
+    let now = clock::monotonic();
+    let new = fleet.services().filter(|&(index, service)| {
+        is_known[service.target.get()]
+            && !sessions.is_heard(index)
+            && sessions.silence(rows, index, now).is_none()
+            && live.published.service_verdicts.get(index).state() == State::Pending
+    });
+    let ids = new.filter_map(|(_, service)| {
+        let target = fleet.id_of(fleet.host_of(service)?);
+        Some(ServiceId { target, service: service.name.clone() })
+    });
+    ids.collect()
 }
 
 /// Returns a function that converts monotonic times of an earlier run to this run's clock. That run saved them at the wall-clock

@@ -2,7 +2,7 @@
 
 use std::{io, ops::Range, path::PathBuf, sync::Arc};
 
-use heartprobe_history::{FleetHistory, HistoryOutline};
+use heartprobe_history::{FleetHistory, HistoryOutline, HistoryScope};
 use heartprobe_live::snapshot::{Live, Snapshot};
 use heartprobe_os::threads;
 
@@ -44,7 +44,12 @@ impl LocalHistory {
             let topology = settings.topology.clone();
             let is_needed = move |name: &str| topology.iter().any(|level| level == name);
             let history = match FleetHistory::read_with_labels(
-                &folder, &snapshot, &period, now, None, is_needed,
+                &folder,
+                &snapshot,
+                &period,
+                now,
+                &HistoryScope::default(),
+                is_needed,
             ) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
                 history => history?,

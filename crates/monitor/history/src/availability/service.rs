@@ -54,18 +54,24 @@ impl ServiceHistory {
         lapse: Option<LapseKind>,
         gaps: &[Range<u64>],
     ) {
-        let timeline = self.timelines.get_mut(host);
-        timeline.change(change, gaps);
-        if let Some(kind) = lapse {
-            timeline.begin_lapse(kind);
-        }
+        self.timelines.change(host, change, lapse, gaps);
         let discovered = change.from.is_none().then(|| self.discovered.remove(&host));
         if discovered.flatten().is_some_and(|at| change.at < at + SAME_ADDITION) {
-            timeline.begin_boot();
+            self.timelines.get_mut(host).begin_boot();
         }
-        if change.to.is_none() {
-            self.timelines.pack(host);
+    }
+
+    /// Applies the addition of a service that was new at the monitor's start. A copy from a peer
+    /// that was running meanwhile may have added it already.
+    pub fn add_at_start(&mut self, host: u32, change: StateChange, gaps: &[Range<u64>]) {
+        if !self.timelines.contains(host) || self.timelines.get_mut(host).removed().is_some() {
+            self.change(host, change, None, gaps);
         }
+    }
+
+    /// Returns the cause of the service's last change on a host.
+    pub fn last_cause(&mut self, host: u32) -> u32 {
+        self.timelines.get_mut(host).cause()
     }
 
     /// Returns the hosts on which the service has events, or is not up now.

@@ -2,9 +2,12 @@
 //!
 //! After weeks of autoscaling, nearly all of these targets are gone, so their timelines are packed.
 
-use std::collections::{BTreeMap, HashMap};
+use std::{
+    collections::{BTreeMap, HashMap},
+    ops::Range,
+};
 
-use heartprobe_verdicts::availability::StateTimeline;
+use heartprobe_verdicts::availability::{LapseKind, StateChange, StateTimeline};
 
 /// A timeline of this many bytes is not packed again, because its host keeps returning.
 const MAX_PACKED: usize = 256;
@@ -40,6 +43,24 @@ impl Timelines {
         self.open.entry(number).or_insert_with(|| unpack(&self.packed, number))
     }
 
+    /// Applies a change, which may begin a lapse or remove the target.
+    pub fn change(
+        &mut self,
+        number: u32,
+        change: StateChange,
+        lapse: Option<LapseKind>,
+        gaps: &[Range<u64>],
+    ) {
+        let timeline = self.get_mut(number);
+        timeline.change(change, gaps);
+        if let Some(kind) = lapse {
+            timeline.begin_lapse(kind);
+        }
+        if change.to.is_none() {
+            self.pack(number);
+        }
+    }
+
     /// Packs the timeline of a target that was removed.
     pub fn pack(&mut self, number: u32) {
         if self.packed.get(&number).is_none_or(|bytes| bytes.len() < MAX_PACKED)
@@ -61,10 +82,7 @@ fn unpack(packed: &BTreeMap<u32, Box<[u8]>>, number: u32) -> StateTimeline {
 
 #[cfg(test)]
 mod tests {
-    use heartprobe_verdicts::{
-        availability::{LapseKind, StateChange},
-        verdict::State,
-    };
+    use heartprobe_verdicts::verdict::State;
 
     use super::*;
 

@@ -13,7 +13,7 @@ use probe_common::index::{ServiceIndex, TargetIndex};
 
 use super::*;
 use crate::{
-    FleetHistory, HistoryBoard, PastEvent,
+    FleetHistory, HistoryBoard, HistoryScope, PastEvent,
     record::Record,
     roster::{self, Listing},
 };
@@ -73,10 +73,9 @@ fn report(records: Vec<Record>) -> Vec<(String, [u64; 3])> {
     fs::File::open(file).unwrap().set_modified(written).unwrap();
 
     let snapshot = live.snapshot();
+    let scope = HistoryScope { service: Some("api"), ..HistoryScope::default() };
     let history =
-        FleetHistory::read_with_labels(&folder, &snapshot, &(START..END), END, Some("api"), |_| {
-            true
-        });
+        FleetHistory::read_with_labels(&folder, &snapshot, &(START..END), END, &scope, |_| true);
     let history = history.unwrap();
     let mut rows = Vec::new();
     for cohort in history.cohorts(&snapshot) {
@@ -129,6 +128,21 @@ fn service_counts_from_its_addition_to_its_removal() {
     ]);
     let seconds: Vec<_> = rows.iter().map(|(_, seconds)| *seconds).collect();
     assert_eq!(seconds, [[300, 90, 10], [300, 0, 100], [200, 0, 0]]);
+}
+
+#[test]
+fn service_that_was_added_during_a_stop_counts_from_the_start_unless_it_has_a_past() {
+    let added = |host| {
+        let mut record =
+            event(400, host, Some("api"), [None, Some(State::Pending)], &Cause::NoResult);
+        if let Record::Event(event) = &mut record {
+            event.id = 0;
+        }
+        record
+    };
+    let restart = Record::Start { at: START + 400_000, known_until: START + 300_000 };
+    let rows = report(vec![api(100, "b", State::Up, State::Dead), restart, added("a"), added("b")]);
+    assert_eq!(rows, [("a".into(), [600, 0, 0]), ("b".into(), [700, 200, 0])]);
 }
 
 #[test]
