@@ -1,5 +1,7 @@
 //! Availability reports of a fleet with sites and racks.
 
+mod truth;
+
 use std::{
     fs, thread,
     time::{Duration, SystemTime},
