@@ -93,6 +93,8 @@ impl Truth {
             until: UNIX_EPOCH + Duration::from_secs(1 << 35),
             ended: false,
             plan: None,
+            author: None,
+            outage: None,
             list: self.is_until_up.then(|| {
                 let id = TargetId { group: "web".into(), target: number.to_string().into() };
                 Box::new(HostList {
