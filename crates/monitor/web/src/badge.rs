@@ -10,12 +10,11 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
-use heartprobe_fleet::TargetId;
 use heartprobe_live::overview::Overview;
 use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_verdicts::verdict::State;
 
-use super::{WebState, api::search};
+use super::{WebState, api::search, target_path};
 
 /// The colour of the name, and of what does not exist.
 const GREY: &str = "#4a535c";
@@ -40,12 +39,12 @@ pub(super) fn router() -> Router<Arc<WebState>> {
     Router::new()
         .route("/badge/{group}", get(of_group))
         .route_layer(from_fn(search))
-        .route("/badge/{group}/{target}", get(of_target))
+        .route("/badge/{group}/{*target}", get(of_target))
 }
 
 async fn of_group(Shared(shared): Shared<Arc<WebState>>, Path(file): Path<String>) -> Response {
     let overview = shared.web.exporter.live.overview();
-    respond(&file, |name| group_message(&overview, name))
+    respond(&file, |name| Some((name.to_owned(), group_message(&overview, name)?)))
 }
 
 async fn of_target(
@@ -54,14 +53,17 @@ async fn of_target(
 ) -> Response {
     let overview = shared.web.exporter.live.overview();
     respond(&file, |name| {
-        let id = TargetId { group: group.into(), target: name.into() };
-        let target = overview.fleet.find_written(&id)?;
+        let target = *target_path::find(&overview.fleet, &group, name).first()?;
         let state = overview.verdict(target).state();
-        Some(if overview.maintenance.contains_key(&target) {
+        let message = if overview.maintenance.contains_key(&target) {
             (format!("{}, in maintenance", state.name()), GREY)
         } else {
             (state.name().to_owned(), colour(state))
-        })
+        };
+        // A proxy may have changed a name with slashes.
+        let own_name = overview.fleet.id_of(overview.fleet.target(target)?).target;
+        let shown = if name.contains('/') { &*own_name } else { name };
+        Some((shown.to_owned(), message))
     })
 }
 
@@ -92,20 +94,22 @@ fn group_message(overview: &Overview<'_>, name: &str) -> Option<Message> {
 }
 
 /// Answers for `NAME.svg`. Pages show the picture also if there is no such name.
-fn respond(file: &str, message: impl FnOnce(&str) -> Option<Message>) -> Response {
+/// `find` returns both halves of the badge.
+fn respond(file: &str, find: impl FnOnce(&str) -> Option<(String, Message)>) -> Response {
     let Some(name) = file.strip_suffix(".svg") else {
         return (StatusCode::NOT_FOUND, "badges end with .svg\n").into_response();
     };
-    let found = message(name);
+    let found = find(name);
     let status = if found.is_some() { StatusCode::OK } else { StatusCode::NOT_FOUND };
-    let (text, colour) = found.unwrap_or_else(|| ("not found".to_owned(), GREY));
+    let missing = || (name.to_owned(), ("not found".to_owned(), GREY));
+    let (name, (text, colour)) = found.unwrap_or_else(missing);
     let headers = [
         (header::CONTENT_TYPE, "image/svg+xml"),
         (header::CACHE_CONTROL, "no-cache"),
         (header::CONTENT_SECURITY_POLICY, "default-src 'none'"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ];
-    (status, headers, draw(name, &text, colour)).into_response()
+    (status, headers, draw(&name, &text, colour)).into_response()
 }
 
 fn draw(name: &str, text: &str, colour: &str) -> String {

@@ -10,6 +10,7 @@ mod links;
 pub mod page;
 mod representation;
 mod scrape;
+pub mod target_path;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 

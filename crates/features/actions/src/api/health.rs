@@ -9,13 +9,9 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
-use heartprobe_fleet::TargetId;
-use heartprobe_live::{
-    events::Subject,
-    overview::{Overview, SubjectReading},
-    snapshot::Live,
-};
-use heartprobe_web::api::paging::PagingReport;
+use heartprobe_live::{overview::Overview, snapshot::Live};
+use heartprobe_web::{api::paging::PagingReport, target_path};
+use probe_common::index::TargetIndex;
 use serde_json::json;
 
 use crate::api::{
@@ -27,7 +23,7 @@ use crate::api::{
 pub fn router(live: Arc<Live>) -> Router {
     Router::new()
         .route("/health/{target}", get(health_by_name))
-        .route("/health/{group}/{target}", get(health))
+        .route("/health/{group}/{*target}", get(health))
         .with_state(live.clone())
         .merge(consul::router(live))
 }
@@ -35,26 +31,22 @@ pub fn router(live: Arc<Live>) -> Router {
 /// Reports on the target with this name. If several groups have it, the worst state counts.
 async fn health_by_name(Shared(live): Shared<Arc<Live>>, Path(name): Path<String>) -> Response {
     let overview = live.overview();
-    let named = overview.fleet.named(&name).into_iter();
-    let named = named.filter_map(|index| overview.target(index));
-    let worst = named.min_by_key(|reading| Reverse(status(reading).0));
-    respond(&overview, worst.as_ref(), &name)
+    respond(&overview, &overview.fleet.named(&name), &name)
 }
 
 async fn health(
     Shared(live): Shared<Arc<Live>>,
     Path([group, target]): Path<[String; 2]>,
 ) -> Response {
-    let name = format!("{group}/{target}");
-    let id = TargetId { group: group.into(), target: target.into() };
     let overview = live.overview();
-    let id = overview.fleet.canonical_id(id);
-    respond(&overview, overview.find(&Subject::Target(id)).as_ref(), &name)
+    let found = target_path::find(&overview.fleet, &group, &target);
+    respond(&overview, &found, &format!("{group}/{target}"))
 }
 
-/// Returns the response for a target, which may not exist.
-fn respond(overview: &Overview<'_>, found: Option<&SubjectReading<'_>>, name: &str) -> Response {
-    let Some(reading) = found else {
+/// Returns the response for the worst of these targets, of which there may be none.
+fn respond(overview: &Overview<'_>, found: &[TargetIndex], name: &str) -> Response {
+    let found = found.iter().filter_map(|&index| overview.target(index));
+    let Some(reading) = found.min_by_key(|reading| Reverse(status(reading).0)) else {
         let unread = overview.fleet.unread.first().map(|list| format!("; {list}"));
         let text = format!("no such target: {name}{}\n", unread.unwrap_or_default());
         return (StatusCode::NOT_FOUND, text).into_response();
@@ -72,7 +64,7 @@ fn respond(overview: &Overview<'_>, found: Option<&SubjectReading<'_>>, name: &s
         "maintenance_author": reading.maintenance.and_then(|window| window.author.as_ref()),
         "paging": PagingReport::of(overview, reading.index),
     });
-    (status(reading).0, as_json(&body)).into_response()
+    (status(&reading).0, as_json(&body)).into_response()
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::{
     Router,
-    extract::{Path, State as Shared},
+    extract::{Path, Query, State as Shared},
     http::StatusCode,
     response::Response,
     routing::get,
@@ -22,7 +22,7 @@ use super::{
     measures,
     targets::{PathReport, TargetSummary},
 };
-use crate::WebState;
+use crate::{WebState, target_path};
 
 /// The most events in an answer.
 const EVENTS: usize = 20;
@@ -116,15 +116,29 @@ impl TargetDetail {
 }
 
 pub(super) fn router() -> Router<Arc<WebState>> {
-    Router::new().route("/targets/{group}/{target}", get(get_target))
+    Router::new()
+        .route("/targets/{group}/{*target}", get(get_by_path))
+        .route("/target", get(get_target))
 }
 
-/// Returns all that is known of a target.
-async fn get_target(
+async fn get_by_path(
     Shared(shared): Shared<Arc<WebState>>,
     Path([group, target]): Path<[String; 2]>,
 ) -> Result<Response, Problem> {
-    let id = TargetId { group: group.into(), target: target.into() };
+    let fleet = shared.web.exporter.live.whole_fleet();
+    let found = target_path::find(&fleet, &group, &target);
+    let id = match found.first().and_then(|&index| fleet.target(index)) {
+        Some(found) => fleet.id_of(found),
+        None => TargetId { group: group.into(), target: target.into() },
+    };
+    get_target(Shared(shared), Query(id)).await
+}
+
+/// Returns all that is known of a target. No proxy changes a name in the query.
+async fn get_target(
+    Shared(shared): Shared<Arc<WebState>>,
+    Query(id): Query<TargetId>,
+) -> Result<Response, Problem> {
     let live = &shared.web.exporter.live;
     let id = live.whole_fleet().canonical_id(id);
     let detail = TargetDetail::of(&live.overview(), &id);
