@@ -186,6 +186,10 @@ fn outdated() -> Response {
 
 /// Returns whether this is a cross-site request, to which a browser adds its user's password automatically. The rule is that of Go's
 /// `CrossOriginProtection`.
+///
+/// Over plain HTTP browsers send only `Origin`, and nginx replaces `Host`. So the web UI repeats its
+/// origin in a header, which a browser sends to another site only after a CORS preflight. This
+/// server agrees to none.
 fn is_of_other_site(headers: &HeaderMap) -> bool {
     let get = |name| Some(headers.get(name)?.to_str().unwrap_or_default());
     if let Some(site) = get("sec-fetch-site") {
@@ -193,7 +197,7 @@ fn is_of_other_site(headers: &HeaderMap) -> bool {
     }
     get("origin").is_some_and(|origin| {
         let host = origin.split_once("://").map(|(_, host)| host);
-        host != get("host")
+        host != get("host") && Some(origin) != get("heartprobe-origin")
     })
 }
 
@@ -373,6 +377,10 @@ mod tests {
         let proxied = [host, ("origin", "https://hp.example")];
         assert!(!is_other(&[&proxied[..], &[("sec-fetch-site", "same-origin")]].concat()));
         assert!(is_other(&[host, ("sec-fetch-site", "cross-site")]));
+        assert!(is_other(&proxied));
+        let own = [&proxied[..], &[("heartprobe-origin", "https://hp.example")]].concat();
+        assert!(!is_other(&own));
+        assert!(is_other(&[&own[..], &[("sec-fetch-site", "same-site")]].concat()));
     }
 
     #[test]
