@@ -15,7 +15,7 @@ use probe_common::index::{RowIndex, ServiceIndex, TargetIndex};
 
 use super::{
     events::{Events, Subject},
-    maintenance::{MaintenanceWindow, TargetsInMaintenance},
+    maintenance::{MaintenanceWindow, TargetsInMaintenance, window_of_host},
     readings::{ServiceReading, TargetReading, cause_with_service},
     shared_fleet::JudgedFleet,
     snapshot::{Live, Snapshot},
@@ -207,6 +207,21 @@ impl Overview<'_> {
                 .fleet
                 .services_of(index)
                 .all(|(service, _)| self.service_verdict(service).state().is_up())
+    }
+
+    /// Returns the window that covers a service: that of its host, or one in which it is known dead.
+    pub fn window_of_service(
+        &self,
+        host: TargetIndex,
+        service: &str,
+    ) -> Option<Arc<MaintenanceWindow>> {
+        if let Some(window) = window_of_host(&self.maintenance, host) {
+            return Some(window.clone());
+        }
+        let windows = self.own.live.maintenance.current();
+        let mut named = windows.iter().filter(|window| window.service() == Some(service));
+        let target = self.fleet.target(host)?;
+        named.find(|window| window.lists(self.fleet.key_of(target))).cloned()
     }
 
     /// Returns whether the host with this key is monitored and lives, if only as a zombie.

@@ -53,7 +53,10 @@ impl PagingReport {
         }
         let key = overview.fleet.key_of(overview.fleet.target(index)?);
         let Some(paging) = overview.own.live.incidents.paging.load().get(key) else {
-            return is_down(overview, index).then(Self::undecided);
+            // The tracker does not know a host on which only known dead services are down.
+            let is_excused = overview.maintenance.contains_key(&index);
+            let report = if is_excused { Self::excused } else { Self::undecided };
+            return is_down(overview, index).then(report);
         };
         let mut deliveries = Vec::new();
         if let Some(incident) = &paging.incident {
@@ -62,6 +65,15 @@ impl PagingReport {
             deliveries.sort();
         }
         Some(Self { deliveries, ..paging.into() })
+    }
+
+    fn excused() -> Self {
+        Self {
+            state: PagingState::Excused.name().to_owned(),
+            reason: "a maintenance window covers what is down on this host".to_owned(),
+            severity: Some(Severity::Info),
+            ..Self::undecided()
+        }
     }
 
     /// Describes a host that is down, but that the tracker does not know yet.

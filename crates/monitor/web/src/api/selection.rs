@@ -26,6 +26,8 @@ pub struct TargetMatcher<'a> {
     pub labels: Option<&'a LabelMatchers>,
     /// A part of their names or addresses.
     pub text: Option<TextMatcher>,
+    /// A part of the value of one of their labels.
+    pub label_text: Option<TextMatcher>,
     /// Whether they are in maintenance.
     pub maintenance: Option<bool>,
     /// Whether they are behind a dead parent.
@@ -73,12 +75,15 @@ impl TargetMatcher<'_> {
         };
         let is_maintained = |wanted| overview.maintenance.contains_key(&index) == wanted;
         let has_labels = |labels: &LabelMatchers| labels.matches_target(fleet, target);
+        let has_value =
+            |text: &TextMatcher| fleet.all_labels_of(target).any(|(_, value)| text.is_in(value));
         self.group.is_none_or(is_group)
             && self.states.is_none_or(is_state)
             && self.maintenance.is_none_or(is_maintained)
             && self.behind.is_none_or(|wanted| overview.is_behind_dead_parent(index) == wanted)
             && self.labels.is_none_or(has_labels)
             && self.text.as_ref().is_none_or(|text| text.is_in_target(target))
+            && self.label_text.as_ref().is_none_or(has_value)
     }
 }
 

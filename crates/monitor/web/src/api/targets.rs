@@ -140,6 +140,12 @@ pub struct ServiceReport {
     pub flapping: bool,
     /// The age of its last heartbeat, s.
     pub beat_age_seconds: Option<f64>,
+    /// Why it is in maintenance, if it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maintenance: Option<String>,
+    /// Who added that maintenance, if that was recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maintenance_author: Option<String>,
 }
 
 /// What a target or a service is found to be.
@@ -169,6 +175,8 @@ struct TargetFilter {
     label: Option<Selector>,
     /// Whose name or address contains this.
     text: Option<String>,
+    /// With a label whose value contains this.
+    label_text: Option<String>,
     /// In maintenance, or not.
     maintenance: Option<bool>,
     /// Behind a dead parent, or not.
@@ -240,22 +248,39 @@ impl ServiceReport {
             verdict: VerdictReport::new(snapshot, reading.verdict, &reading.cause()),
             flapping: reading.is_flapping,
             beat_age_seconds: reading.beat_age().map(|age| age.as_secs_f64()),
+            maintenance: None,
+            maintenance_author: None,
         }
+    }
+
+    /// Adds the window that covers this service on a host.
+    fn with_window(mut self, overview: &Overview<'_>, host: Option<TargetIndex>) -> Self {
+        if let Some(window) = host.and_then(|host| overview.window_of_service(host, &self.service))
+        {
+            self.maintenance = Some(window.reason.clone());
+            self.maintenance_author.clone_from(&window.author);
+        }
+        self
     }
 
     /// Describes the service with this number, whichever monitors observe it.
     pub(super) fn of(overview: &Overview<'_>, number: ServiceIndex) -> Option<Self> {
         let service = overview.fleet.service(number)?;
         if let Some(reading) = overview.service_reading(service) {
-            return Some(Self::new(&overview.own, &reading));
+            return Some(
+                Self::new(&overview.own, &reading).with_window(overview, Some(service.target)),
+            );
         }
         let known = overview.service(number)?;
-        Some(Self {
+        let report = Self {
             service: service.name.to_string(),
             verdict: VerdictReport::new(&overview.own, known.verdict, &known.cause),
             flapping: known.is_flapping,
             beat_age_seconds: None,
-        })
+            maintenance: None,
+            maintenance_author: None,
+        };
+        Some(report.with_window(overview, Some(service.target)))
     }
 }
 
@@ -369,7 +394,12 @@ impl TargetSummary {
             worst_path,
             cpu_load,
             memory_used,
-            services: services.map(|service| ServiceReport::new(snapshot, &service)).collect(),
+            services: services
+                .map(|service| {
+                    ServiceReport::new(snapshot, &service)
+                        .with_window(overview, overview.in_whole(reading.index))
+                })
+                .collect(),
         }
     }
 }
@@ -404,6 +434,7 @@ fn find(overview: &Overview<'_>, filter: &TargetFilter) -> Result<TargetPage, Pr
         states: filter.state.as_ref(),
         labels: labels.as_ref(),
         text: text.transpose()?,
+        label_text: filter.label_text.as_deref().map(TextMatcher::new).transpose()?,
         maintenance: filter.maintenance,
         behind: filter.behind,
     };
