@@ -8,6 +8,7 @@ mod check_step;
 mod first_step;
 #[cfg(test)]
 mod sentences;
+pub mod serving;
 
 use std::{cmp::Reverse, sync::Arc};
 
@@ -72,6 +73,9 @@ pub struct IncidentDetail {
     pub selector: Vec<[String; 2]>,
     /// What to check or do first; `null` once it has recovered.
     pub first_step: Option<String>,
+    /// For an open outage: up to five of its groups, with how many hosts serve now.
+    #[serde(default)]
+    pub serving: Vec<serving::GroupServing>,
 }
 
 /// A host of an incident.
@@ -329,6 +333,7 @@ async fn get_incident(
     let parent = dead_parent.map(|parent| overview.fleet.shown(parent.clone()));
     Ok(answer(&IncidentDetail {
         first_step: is_lasting.then(|| first_step::choose(&incident, parent.as_ref(), shown)),
+        serving: serving::of(&incident, &overview),
         report: live.incident_report(&incident),
         actions: live
             .extensions

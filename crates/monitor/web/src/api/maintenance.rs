@@ -3,6 +3,7 @@
 mod author;
 mod error;
 mod list;
+mod preview;
 mod request;
 
 use std::{sync::Arc, time::SystemTime};
@@ -30,9 +31,13 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 pub use self::request::MaintenanceRequest;
-use self::{author::AuthorQuery, error::RequestError};
+use self::{
+    author::AuthorQuery,
+    error::RequestError,
+    preview::{MaintenancePreview, PreviewQuery},
+};
 use super::{answer, change, search};
-use crate::WebState;
+use crate::{WebState, target_path};
 
 /// How many of its targets are named.
 const NAMED: usize = 10;
@@ -131,7 +136,8 @@ pub(super) fn router() -> Router<Arc<WebState>> {
     Router::new()
         .route("/maintenance", get(list_maintenance).layer(from_fn(search)))
         .route("/maintenance", post(begin_maintenance).layer(from_fn(change)))
-        .route("/maintenance/{which}", delete(end_maintenance).layer(from_fn(change)))
+        .route("/maintenance-preview", get(preview_maintenance).layer(from_fn(search)))
+        .route("/maintenance/{*which}", delete(end_maintenance).layer(from_fn(change)))
 }
 
 /// Lists who is in maintenance.
@@ -176,59 +182,88 @@ async fn begin_maintenance(
         ))
     })?;
     let live = &shared.web.exporter.live;
-    let fleet = live.whole_fleet();
-    let now = SystemTime::now();
-    request.check()?;
-    let covers = covered_by_features(&request, live, &fleet)?;
-    let doubt = match covers {
-        Some(_) => None,
-        None => check_selector(&request.hosts, &fleet)?,
-    };
-    let (mut windows, left_out) = if request.is_for_a_list() {
-        list::windows(&request, live, now)?
-    } else {
-        (vec![request.window(&fleet, now)?], None)
-    };
-    let author = query.author(requester);
+    let Draft { mut windows, report } = Draft::of(&request, live)?;
+    let author = Some(query.author(requester));
     for window in &mut windows {
-        window.author = Some(author.clone());
+        window.author.clone_from(&author);
     }
     if !windows.iter().all(MaintenanceWindow::fits_into_a_message) {
         return Err(RequestError::TooLarge.into());
-    }
-    let first: Vec<_> = windows.iter().filter_map(|one| one.occurrence(now)).collect();
-    let mut search = TargetSearch::new(&fleet);
-    let (first, targets) = with_targets(&first, &mut search)
-        .pop()
-        .ok_or_else(|| Problem::bad_request("it would be over already; choose a later start"))?;
-    if let Some(error) = search.errors().first() {
-        return Err(RequestError::Search(error.to_string()).into());
-    }
-    // A group without hosts, and hosts that were removed, can still have a page.
-    let incidents = live.incidents.current();
-    let ends_page = request.incident.is_some()
-        || incidents.open.iter().any(|open| first.covers(0, &open.headline.labels))
-        || fleet
-            .empty_groups()
-            .into_iter()
-            .any(|group| first.covers(0, &[("group".into(), group.into())].into()));
-    if targets.is_empty() && covers.is_none() && !ends_page {
-        return Err(RequestError::NoTarget(first.to_string()).into());
     }
     if !live.maintenance.add_all(windows) {
         let detail =
             format!("there are {MOST_WINDOWS} already; end one, or name a group or a label");
         return Err(Problem(StatusCode::CONFLICT, detail));
     }
-    let is_backdated = request.start.is_some() && first.since < now;
-    let backdated = is_backdated.then(|| "the start is in the past, but maintenance counts only from now: earlier downtime stays in reports".to_owned());
     // Verdicts know of the window once a reader has found its targets.
     live.overview();
-    Ok(answer(&MaintenanceReport {
-        warning: save_warning(&live.maintenance).await,
-        notices: doubt.into_iter().chain(left_out).chain(backdated).collect(),
-        ..MaintenanceReport::new(first, &targets, &fleet, live)
+    let warning = save_warning(&live.maintenance).await;
+    Ok(answer(&MaintenanceReport { author, warning, ..report }))
+}
+
+/// Says what a window would cover if it began now. Readers may ask this too.
+async fn preview_maintenance(
+    State(shared): State<Arc<WebState>>,
+    Query(query): Query<PreviewQuery>,
+) -> Result<Response, Problem> {
+    let live = &shared.web.exporter.live;
+    let report = Draft::of(&query.into(), live)?.report;
+    Ok(answer(&MaintenancePreview {
+        targets: report.targets,
+        first: report.first,
+        notices: report.notices,
+        resolve_after_seconds: live.incidents.settings.load().resolve_after.as_secs_f64(),
     }))
+}
+
+/// The windows of a valid request, before they are added.
+struct Draft {
+    windows: Vec<MaintenanceWindow>,
+    report: MaintenanceReport,
+}
+
+impl Draft {
+    fn of(request: &MaintenanceRequest, live: &Live) -> Result<Self, Problem> {
+        let fleet = live.whole_fleet();
+        let now = SystemTime::now();
+        request.check()?;
+        let covers = covered_by_features(request, live, &fleet)?;
+        let doubt = match covers {
+            Some(_) => None,
+            None => check_selector(&request.hosts, &fleet)?,
+        };
+        let (windows, left_out) = if request.is_for_a_list() {
+            list::windows(request, live, now)?
+        } else {
+            (vec![request.window(&fleet, now)?], None)
+        };
+        let first: Vec<_> = windows.iter().filter_map(|one| one.occurrence(now)).collect();
+        let mut search = TargetSearch::new(&fleet);
+        let (first, targets) = with_targets(&first, &mut search).pop().ok_or_else(|| {
+            Problem::bad_request("it would be over already; choose a later start")
+        })?;
+        if let Some(error) = search.errors().first() {
+            return Err(RequestError::Search(error.to_string()).into());
+        }
+        // A group without hosts, and hosts that were removed, can still have a page.
+        let incidents = live.incidents.current();
+        let ends_page = request.incident.is_some()
+            || incidents.open.iter().any(|open| first.covers(0, &open.headline.labels))
+            || fleet
+                .empty_groups()
+                .into_iter()
+                .any(|group| first.covers(0, &[("group".into(), group.into())].into()));
+        if targets.is_empty() && covers.is_none() && !ends_page {
+            return Err(RequestError::NoTarget(first.to_string()).into());
+        }
+        let is_backdated = request.start.is_some() && first.since < now;
+        let backdated = is_backdated.then(|| "the start is in the past, but maintenance counts only from now: earlier downtime stays in reports".to_owned());
+        let report = MaintenanceReport {
+            notices: doubt.into_iter().chain(left_out).chain(backdated).collect(),
+            ..MaintenanceReport::new(first, &targets, &fleet, live)
+        };
+        Ok(Self { windows, report })
+    }
 }
 
 /// Names what a request selects, if that belongs to a feature and includes no target.
@@ -301,6 +336,7 @@ async fn end_maintenance(
 ) -> Result<Response, Problem> {
     let live = &shared.web.exporter.live;
     let fleet = live.whole_fleet();
+    let which = target_path::restore(&fleet, which);
     let mut search = TargetSearch::new(&fleet);
     let candidates = query.windows(&live.maintenance);
     let windows = meant(&which, &candidates, &fleet, &mut search);

@@ -2,7 +2,8 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use axum::{Router, extract::State, response::Response, routing::get};
+use axum::{Extension, Router, extract::State, response::Response, routing::get};
+use heartprobe_http::access::Requester;
 use heartprobe_live::{exposition::Exporter, snapshot::Live};
 use heartprobe_metrics::{ReadResult, Unfit};
 use humantime::format_rfc3339_millis;
@@ -49,6 +50,10 @@ struct MonitorReport {
     topology: Vec<String>,
     /// Links to other programs.
     links: Vec<ExternalLink>,
+    /// The user who asks, if the monitor has users.
+    user: Option<String>,
+    /// Whether the client may make changes from anywhere, as a browser has to.
+    operator: bool,
     /// The fields of features, such as `mesh`.
     #[serde(flatten)]
     features: serde_json::Map<String, serde_json::Value>,
@@ -123,7 +128,15 @@ pub(super) fn timing(exporter: &Exporter) -> Option<String> {
 }
 
 /// Tells about the monitor itself.
-async fn get_monitor(State(shared): State<Arc<WebState>>) -> Response {
+async fn get_monitor(
+    State(shared): State<Arc<WebState>>,
+    Extension(requester): Extension<Requester>,
+) -> Response {
+    let user = match requester {
+        Requester::User(name) => Some(name),
+        Requester::Account { .. } | Requester::Address(_) => None,
+    };
+    let operator = shared.web.access.borrow().is_operator(user.as_deref());
     let exporter = &shared.web.exporter;
     let (fit, reasons) = exporter.metrics.fitness.get();
     let cluster = shared.web.cluster.as_ref().map(|reader| reader.report());
@@ -173,5 +186,7 @@ async fn get_monitor(State(shared): State<Arc<WebState>>) -> Response {
         sources: sources.collect(),
         topology: exporter.live.incidents.settings.load().topology.clone(),
         links: shared.web.links.clone(),
+        user,
+        operator,
     })
 }
