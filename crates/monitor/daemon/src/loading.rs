@@ -37,7 +37,7 @@ pub async fn start(
     metrics: &MonitorMetrics,
 ) -> anyhow::Result<Option<(Kernel, Loading)>> {
     if config.xdp.is_none() {
-        let reason = "the configuration has `xdp: off`";
+        let reason = "the configuration sets xdp to off";
         tracing::info!("replies are timed by sockets: {reason}");
         metrics.set_ebpf_obstacle(reason.to_owned());
         return Ok(None);

@@ -4,6 +4,7 @@ import { addressOf } from './address.js';
 import { ask } from './api.js';
 import { list, table } from './table.js';
 import { duration, element, milliseconds, showParts } from './text.js';
+import { clockTime } from './time-zone.js';
 
 /** How many are listed. */
 const LISTED = 500;
@@ -40,7 +41,7 @@ export function show({ jobs, next }, view) {
         return;
     }
     const columns = ['State', 'Job', 'Schedule', 'Last runs', 'Due', 'Fault'];
-    const row = (job) => [mark(job), link(job), job.schedule, strip(job.runs), time(job.due), job.fault ?? (job.refusal ? `a request was refused on ${time(job.refusal.time)}` : '')];
+    const row = (job) => [mark(job), link(job), job.schedule, strip(job.runs), time(job.due), fault(job) ?? (job.refusal ? `a request was refused on ${time(job.refusal.time)}` : '')];
     const none = view.job ? 'There is no such job.' : 'No job is configured.';
     const note = jobs.length === 0 ? none : next ? `These are the first ${LISTED}, those with a fault first.` : '';
     const faults = jobs.filter(({ fault }) => fault).length;
@@ -49,6 +50,15 @@ export function show({ jobs, next }, view) {
         [jobs, () => table(`${faults} of ${jobs.length} with a fault`, columns, jobs.map(row))],
         [note, () => element('p', { className: 'note' }, note)],
     ]);
+}
+
+/**
+ * Returns the fault of a job. The monitor has written the time of a missed run in the job's zone, but the page has the browser's.
+ * @param {Job} job
+ * @returns {?string}
+ */
+function fault({ fault: text, state, due }) {
+    return state === 'missed' ? text.replace(/(on \S+ )?at \d\d:\d\d [^\s;]+/, `at ${clockTime(due)}`) : text;
 }
 
 /** @param {Job} job */
@@ -63,7 +73,7 @@ function showOne(job) {
     const row = (run) => [result(run), time(run.started), time(run.ended), took(run.duration_seconds)];
     showParts(page, [
         [job.id, () => element('h1', {}, job.id, ' ', element('a', { href: addressOf({ page: 'jobs' }) }, 'show all'))],
-        [job, () => element('p', { className: 'verdict' }, mark(job), job.fault ? `: ${job.fault}` : '')],
+        [job, () => element('p', { className: 'verdict' }, mark(job), job.fault ? `: ${fault(job)}` : '')],
         [job, () => list(facts)],
         [job.runs, () => output(job.runs)],
         [job.runs, () => table('Last runs', ['Result', 'Started', 'Ended', 'Took'], job.runs.map(row))],

@@ -1,6 +1,6 @@
 // The availability report, as a view that prints well.
 
-import { addressOf, go } from './address.js';
+import { addressOf, go, selectorOf } from './address.js';
 import { ask } from './api.js';
 import { choice, withParameters } from './choices.js';
 import { breaks, incidentLink, symptom } from './incidents.js';
@@ -52,6 +52,9 @@ async function askReport(view) {
  * @returns {Promise<object>}
  */
 export async function load(view) {
+    if (view.objective && !/^\d+(\.\d*)?$/.test(view.objective)) {
+        return { mistake: `unknown objective “${view.objective}”: expected a percentage such as 99.9` };
+    }
     if (last.view !== view || Date.now() - last.asked > FRESH) {
         const answer = await askReport(view).catch((error) => {
             if (error.cause !== 400 && !(error instanceof PeriodError)) {
@@ -105,6 +108,20 @@ function periods(view) {
 }
 
 /**
+ * Returns what was typed into a field as the API reads it: a plain name means a group, and a comma may be the decimal point.
+ * @param {string} field
+ * @param {string} text
+ * @returns {string}
+ */
+function meaning(field, text) {
+    const isNetwork = /^[\d.]+(\/\d+)?$|:/.test(text);
+    if (field === 'label' && !isNetwork && !/[=~]/.test(text)) {
+        return selectorOf('group', text);
+    }
+    return field === 'objective' ? text.replace(',', '.').replace(/\s*%$/, '') : text;
+}
+
+/**
  * @param {Record<string, string>} view
  * @param {Record<string, string>} [parameters] Those of the report; a mistake has none.
  * @returns {HTMLElement}
@@ -120,7 +137,7 @@ function form(view, parameters) {
         event.preventDefault();
         const address = addressOf({ page: 'report', group: view.group });
         for (const [name, value] of [...new FormData(event.target)].filter(([, value]) => value.trim())) {
-            address.searchParams.set(name, value.trim());
+            address.searchParams.set(name, meaning(name, value.trim()));
         }
         go(address);
     };
