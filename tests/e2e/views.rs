@@ -15,6 +15,7 @@ mod outage_panels;
 mod page;
 mod past;
 mod prometheus;
+mod proxied;
 mod reports;
 mod selectors;
 mod services;

@@ -165,6 +165,38 @@ impl<'net> Browser<'net> {
         self.command(&self.element(selector, "click"), &json!({}));
     }
 
+    /// Clicks twice on the element that this CSS selector finds.
+    pub fn double_click(&self, selector: &str) {
+        let mut place = self.run(&format!(
+            "const found = document.querySelector({});
+            found.scrollIntoView({{ block: 'nearest' }});
+            const {{ x, y, width, height }} = found.getBoundingClientRect();
+            return {{ x: x + width / 2, y: y + height / 2, button: 'left' }}",
+            json!(selector)
+        ));
+        for count in [1, 2] {
+            for kind in ["mousePressed", "mouseReleased"] {
+                place["type"] = kind.into();
+                place["clickCount"] = count.into();
+                self.control("Input.dispatchMouseEvent", &place);
+            }
+        }
+    }
+
+    /// Presses these keys, wherever the focus is.
+    pub fn press(&self, keys: &str) {
+        let strokes = keys
+            .chars()
+            .flat_map(|key| ["keyDown", "keyUp"].map(|kind| json!({"type": kind, "value": key})));
+        let keyboard = json!({"type": "key", "id": "keys", "actions": strokes.collect::<Vec<_>>()});
+        self.command("/actions", &json!({ "actions": [keyboard] }));
+    }
+
+    /// Directs further commands to the first frame of the page, until another page is opened.
+    pub fn enter_frame(&self) {
+        self.command("/frame", &json!({"id": 0}));
+    }
+
     /// Returns the entries of a log since the last call: `browser` has errors and warnings, `performance` the requests.
     pub fn log(&self, kind: &str) -> Vec<String> {
         let entries = self.command("/se/log", &json!({ "type": kind }));

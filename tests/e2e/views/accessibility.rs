@@ -77,6 +77,9 @@ fn every_view_is_accessible() {
             assert_eq!(browser.run(fits), true, "/{path} fits into {width} px");
             assert_eq!(browser.errors(), [""; 0], "/{path} has no error");
         }
+        browser.click("#page .change");
+        browser.until("document.querySelector('dialog').innerText.includes('This covers')");
+        assert_eq!(barriers(&browser), Value::Array(Vec::new()), "the form, {colours}");
     }
     // Without a mouse: search, and open a host of the map.
     browser.open(&format!("http://{}/", Daemon::web()));

@@ -12,6 +12,7 @@ use heartprobe_tests::{
     process::Process,
     require_root,
 };
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 const HOSTS: [&str; 3] = ["198.19.0.1", "198.19.0.2", "198.19.0.3"];
@@ -248,6 +249,38 @@ fn page_returns_after_a_restart() {
     let _daemon = Daemon::run(&net.monitor, &fleet(&[host]));
     browser.until(&format!("!{}", shows("does not answer")));
     browser.until("document.querySelector('#page .verdict').innerText.startsWith('up')");
+}
+
+#[test]
+fn page_keeps_its_place_and_its_times() {
+    require_root!("chromium", "chromedriver");
+    let net = Net::new();
+    let [address, ..] = HOSTS;
+    let daemon = Daemon::run(&net.monitor, &fleet(&["198.19.0.0/27"]));
+    daemon.until_state(address, State::Dead);
+    let _host = Host::start(&net.fleet, address);
+    daemon.until_state(address, State::Up);
+    let recovery = daemon.json(&format!("events?target={address}&state=up"));
+    let recovery = &recovery["events"][0]["time"];
+    let daemon = daemon.restart(Signal::TERM);
+    daemon.until_state(address, State::Up);
+
+    let browser = Browser::start(&net.monitor);
+    browser.open(PAGE);
+    browser.until("!document.querySelector('#unfold').hidden");
+    browser.click("#unfold");
+    browser.click(&format!("#hosts a[href$='/{address}']"));
+    browser.until(&format!("document.querySelector('.verdict time').dateTime === {recovery}"));
+    browser.run("window.rows = document.querySelector('#hosts tbody'); rows.replaceChildren()");
+    browser.run("history.back()");
+    browser.until("rows.children.length === 30");
+
+    browser.run("scrollTo(0, 500)");
+    drop(daemon);
+    browser.until("document.querySelector('#warnings').innerText.includes('does not answer')");
+    browser.until(
+        "scrollY > 300 && document.querySelector('#warnings').getBoundingClientRect().top >= 0",
+    );
 }
 
 /// Lets the first connection for events fail in a way after which browsers give up.

@@ -18,6 +18,7 @@ use super::case::{Outcome, TestCase};
 /// End-to-end tests that load a core by themselves, with a large fleet or a browser.
 const HEAVY: &[&str] = &[
     "e2e views::accessibility::",
+    "e2e views::proxied::",
     "e2e usage::demo::",
     "e2e network::kernel_tables::",
     "e2e hosts::mesh::",

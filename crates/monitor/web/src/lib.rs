@@ -147,7 +147,7 @@ pub struct WebState {
 
 fn router(shared: Arc<WebState>, further: Routes) -> Router {
     Router::new()
-        .merge(page::router(&further.views))
+        .merge(page::router(&further.views, shared.web.access.clone()))
         .merge(badge::router())
         .route("/metrics", get(metrics))
         .route("/-/healthy", get(healthy))

@@ -16,21 +16,35 @@ use axum::{
     routing::get,
 };
 use base64::{Engine as _, prelude::BASE64_STANDARD};
+use heartprobe_http::access::{CurrentAccess, WebAccess};
 use ring::digest::{SHA256, digest};
 
 use super::representation::represent;
 
 /// Nothing comes from elsewhere, and nothing that a host or a person has named runs as a script: the only one within the page is
-/// known by its digest.
+/// known by its digest. [`policy`] adds who may show the page in a frame.
 static POLICY: LazyLock<String> = LazyLock::new(|| {
     let script = INDEX.split_once("<script>").map_or("", |(_, rest)| rest);
     let script = script.split_once("</script>").map_or("", |(script, _)| script);
     let digest = BASE64_STANDARD.encode(digest(&SHA256, script.as_bytes()));
     format!(
         "default-src 'none'; script-src 'self' 'sha256-{digest}'; style-src 'self'; img-src 'self'; connect-src 'self'; \
-         base-uri 'self'; form-action 'none'; frame-ancestors 'self'; require-trusted-types-for 'script'"
+         base-uri 'self'; form-action 'none'; require-trusted-types-for 'script'"
     )
 });
+
+/// Returns the policy of the page. Of a configured one it takes only who may show the page in a
+/// frame: the other directives could break the page, or weaken it.
+fn policy(access: &WebAccess) -> String {
+    let configured = access.headers.get(header::CONTENT_SECURITY_POLICY);
+    let configured = configured.and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let is_about_frames = |directive: &&str| {
+        let name = directive.split_whitespace().next();
+        name.is_some_and(|name| name.eq_ignore_ascii_case("frame-ancestors"))
+    };
+    let frames = configured.split([';', ',']).find(is_about_frames);
+    format!("{}; {}", *POLICY, frames.map_or("frame-ancestors 'self'", str::trim))
+}
 
 const INDEX: &str = include_str!("page/index.html");
 
@@ -75,7 +89,9 @@ const FILES: &[(&str, &str)] = files![
     "pings.js",
     "place.js",
     "refresh.js",
+    "search.js",
     "services.js",
+    "serving.js",
     "site-state.js",
     "sites.js",
     "slow.js",
@@ -91,13 +107,14 @@ const FILES: &[(&str, &str)] = files![
     "time-zone.js",
     "timeline.js",
     "uptime.js",
+    "window-actions.js",
+    "window-form.js",
     "zones.js",
 ];
 
 /// Returns the headers of all files. A browser asks for them each time, so that those of two versions never meet.
-fn headers() -> [(HeaderName, &'static str); 4] {
+fn headers() -> [(HeaderName, &'static str); 3] {
     [
-        (header::CONTENT_SECURITY_POLICY, &POLICY),
         (header::CACHE_CONTROL, "no-cache"),
         (header::REFERRER_POLICY, "no-referrer"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
@@ -121,10 +138,11 @@ pub struct View {
 struct Page {
     index: String,
     files: HashMap<&'static str, Bytes>,
+    access: CurrentAccess,
 }
 
 impl Page {
-    fn new(views: &[View]) -> Self {
+    fn new(views: &[View], access: CurrentAccess) -> Self {
         let files = FILES.iter().chain(views.iter().flat_map(|view| view.files));
         let mut files: HashMap<_, _> =
             files.map(|&(name, content)| (name, content.into())).collect();
@@ -137,13 +155,17 @@ impl Page {
             let _ = writeln!(exports, "export * as {name} from './{name}.js';");
         }
         files.insert("features.js", exports.into());
-        Self { index: INDEX.replace("FEATURES", &tabs), files }
+        Self { index: INDEX.replace("FEATURES", &tabs), files, access }
+    }
+
+    fn policy_header(&self) -> [(HeaderName, String); 1] {
+        [(header::CONTENT_SECURITY_POLICY, policy(&self.access.borrow()))]
     }
 
     /// Returns the page for a view. Its links begin at `root`: it also works behind a proxy that puts it into a folder.
     fn index(&self, view: &str, root: &str) -> Response {
         let page = self.index.replace("VIEW", view).replace("ROOT", root);
-        (headers(), Html(page)).into_response()
+        (headers(), self.policy_header(), Html(page)).into_response()
     }
 
     fn file(&self, name: &str) -> Response {
@@ -155,11 +177,15 @@ impl Page {
             Some((_, "css")) => "text/css; charset=utf-8",
             _ => "image/svg+xml",
         };
-        (headers(), [(header::CONTENT_TYPE, kind)], content.clone()).into_response()
+        (headers(), self.policy_header(), [(header::CONTENT_TYPE, kind)], content.clone())
+            .into_response()
     }
 }
 
-pub(super) fn router<S: Clone + Send + Sync + 'static>(views: &[View]) -> Router<S> {
+pub(super) fn router<S: Clone + Send + Sync + 'static>(
+    views: &[View],
+    access: CurrentAccess,
+) -> Router<S> {
     let index = |view: &'static str, root: &'static str| {
         get(async move |State(page): State<Arc<Page>>| page.index(view, root))
     };
@@ -167,13 +193,13 @@ pub(super) fn router<S: Clone + Send + Sync + 'static>(views: &[View]) -> Router
     let mut router = Router::new()
         .route("/", index("fleet", "./"))
         .route("/incidents/{id}", index("incident", "../"))
-        .route("/targets/{group}/{target}", index("targets", "../../"))
+        .route("/targets/{group}/{*target}", index("targets", "../../"))
         .route("/page/{file}", get(file));
-    let own = ["services", "incidents", "maintenance", "monitor", "cluster"];
+    let own = ["targets", "services", "incidents", "maintenance", "monitor", "cluster"];
     for view in own.into_iter().chain(views.iter().map(|view| view.name)) {
         router = router.route(&format!("/{view}"), index(view, "./"));
     }
-    router.route_layer(from_fn(represent)).with_state(Page::new(views).into())
+    router.route_layer(from_fn(represent)).with_state(Page::new(views, access).into())
 }
 
 #[cfg(test)]
@@ -181,6 +207,21 @@ mod tests {
     use std::{collections::BTreeSet, fs, path::Path};
 
     use super::*;
+
+    #[test]
+    fn configured_policy_decides_only_about_frames() {
+        for (configured, frames) in [
+            ("default-src *", "frame-ancestors 'self'"),
+            (
+                "script-src *; Frame-Ancestors https://a.example;",
+                "Frame-Ancestors https://a.example",
+            ),
+        ] {
+            let mut access = WebAccess::default();
+            access.headers.insert(header::CONTENT_SECURITY_POLICY, configured.parse().unwrap());
+            assert_eq!(policy(&access), format!("{}; {frames}", *POLICY));
+        }
+    }
 
     #[test]
     fn every_file_of_the_page_is_served() {

@@ -94,10 +94,11 @@ fn page_shows_a_dead_site_with_one_count_for_all_owners() {
 
     // The offered command works as it is.
     browser.click("#headlines a");
+    browser.click("#page .change");
     shows(&browser, ".command code", "^sudo heartprobe maintenance add .* --until-up");
     browser.click(".command button");
     let command = browser.run("return getSelection().toString()");
     printed(&net.monitor, command.as_str().unwrap().strip_prefix("sudo heartprobe ").unwrap());
     shows(&browser, ".verdict", "not recovered, but in maintenance");
-    browser.until("!document.querySelector('.command')");
+    browser.until("!document.querySelector('#page').innerText.includes('Silence until')");
 }

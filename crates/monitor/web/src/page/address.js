@@ -10,7 +10,7 @@ export function currentView() {
     const [page, group, target] = location.pathname.slice(ROOT.pathname.length).split('/').map(decoded);
     const parameters = new URLSearchParams(location.search);
     if (page === 'targets') {
-        return { page, group, target, since: parameters.get('since') ?? '', until: parameters.get('until') ?? '' };
+        return { page, group: group ?? parameters.get('group') ?? '', target: target ?? parameters.get('target') ?? '', since: parameters.get('since') ?? '', until: parameters.get('until') ?? '' };
     }
     if (page === 'incidents' && group) {
         return { page: 'incident', incident: group, since: parameters.get('since') ?? '', until: parameters.get('until') ?? '' };
@@ -35,7 +35,9 @@ export function addressOf({ page = 'fleet', group, target, label, state, text, m
         return new URL(`incidents/${encodeURIComponent(incident)}`, ROOT);
     }
     if (target) {
-        return new URL(['targets', group, target].map(encodeURIComponent).join('/'), ROOT);
+        // Proxies decode, merge or refuse the slashes of a name in the path.
+        const hasSlash = `${group}${target}`.includes('/');
+        return new URL(hasSlash ? `targets?${new URLSearchParams({ group, target })}` : ['targets', group, target].map(encodeURIComponent).join('/'), ROOT);
     }
     const address = new URL(page === 'fleet' ? '' : page, ROOT);
     for (const [name, value] of Object.entries({ group, label, state, text, maintenance, by, since, until, job, service, from, to, sort, heat, wall: isWall && 'on' })) {
@@ -49,7 +51,7 @@ export function addressOf({ page = 'fleet', group, target, label, state, text, m
 /** Gives the address of a host or a part of the fleet the time range of the current one, unless it has another. */
 export function keepRange(href) {
     const [address, current] = [new URL(href), new URL(location)];
-    const hasGraphs = ({ pathname }) => pathname === ROOT.pathname || pathname.startsWith(`${ROOT.pathname}targets/`);
+    const hasGraphs = ({ pathname }) => pathname === ROOT.pathname || pathname.startsWith(`${ROOT.pathname}targets`);
     if (hasGraphs(address) && hasGraphs(current) && [null, current.searchParams.get('since')].includes(address.searchParams.get('since'))) {
         for (const name of ['since', 'until', 'at'].filter((name) => current.searchParams.has(name))) {
             address.searchParams.set(name, current.searchParams.get(name));
@@ -75,7 +77,7 @@ export function followAddress(show) {
     document.addEventListener('click', (event) => {
         const link = event.target.closest?.('a[href]');
         const isPlain = !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey || event.button);
-        if (link && isPlain && isOurs(new URL(link.href))) {
+        if (link && !link.target && isPlain && isOurs(new URL(link.href))) {
             event.preventDefault();
             go(link.closest('main') ? keepRange(link.href) : link.href);
             scrollTo(0, 0);

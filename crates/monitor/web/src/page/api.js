@@ -26,6 +26,20 @@ export async function askIfChanged(path, tag) {
     return { answer: await response.json(), tag: newTag };
 }
 
+/**
+ * Makes a change, and returns the answer. Another view does not abandon it.
+ * @param {string} method
+ * @param {string} path
+ * @param {object} [body]
+ * @returns {Promise<any>}
+ */
+export async function send(method, path, body) {
+    // Behind a proxy on plain HTTP, only this header tells the monitor that its own page asks.
+    const headers = { 'Content-Type': 'application/json', 'Heartprobe-Origin': location.origin };
+    const options = { method, headers, body: body && JSON.stringify(body), signal: AbortSignal.timeout(3 * TIMEOUT) };
+    return (await checked(await fetch(new URL(path, ROOT), options))).json();
+}
+
 /** Ends all requests that are under way: nobody waits for their answers any more, and the monitor has less to do. */
 export function abandon() {
     current.abort();
@@ -41,7 +55,10 @@ async function request(path, parameters = {}) {
     }
     // The rest of an answer may be lost, too: its reader gets the signal as well.
     const signal = AbortSignal.any([current.signal, AbortSignal.timeout(TIMEOUT)]);
-    const response = await fetch(url, { signal });
+    return checked(await fetch(url, { signal }));
+}
+
+async function checked(response) {
     const { ok, status } = response;
     if (!ok) {
         const problem = await response.json().catch(() => ({}));

@@ -14,12 +14,22 @@ const MAX_MASS_FAILURES = 3;
 
 const list = document.querySelector('#warnings');
 
-/** Shows what is wrong in an answer of `/api/v1/monitor`. Each warning leads to the view that tells more. */
-export function showBanners(monitor) {
+/** Shows what is wrong in an answer of `/api/v1/monitor`. A view that has more urgent news shows the `warningList` itself. */
+export function showBanners(monitor, isOnTop) {
     document.body.classList.remove('old');
+    warn(isOnTop ? warningsOf(monitor) : []);
+}
+
+/** Returns a list of these warnings. */
+export function warningList(warnings) {
+    return element('ul', { className: 'warnings', ariaLabel: 'Warnings about the monitor' }, ...warnings.map(item));
+}
+
+/** Returns each warning with the address of the view that tells more. */
+export function warningsOf(monitor) {
     const why = monitor.unfit_reasons.map((reason) => UNFIT_REASONS[reason] ?? reason).join(', ');
     const total = monitor.mass_failures.length;
-    warn([
+    return [
         !monitor.fit && [`This monitor cannot judge all hosts${why && `: ${why}`}.`, 'monitor'],
         monitor.quorum === false && [
             'This monitor does not hear most monitors of its cluster. Until it does, no host becomes dead.',
@@ -31,7 +41,7 @@ export function showBanners(monitor) {
         ...[...monitor.actions_failing ?? [], ...monitor.actions_limited ?? []].map((note) => [`The ${note}.`]),
         monitor.config.error && ['The last reload failed. The configuration from before is still in use.', 'monitor'],
         monitor.sources.some(({ error }) => error) && ['Not all lists of targets can be read: hosts may be missing.', 'monitor'],
-    ]);
+    ].filter(Boolean);
 }
 
 /** Says that the monitor has not answered since then, so that nobody takes the page for the present. */
@@ -43,9 +53,12 @@ export function showSilence(last) {
 }
 
 function warn(warnings) {
-    const item = (text, address) => element('li', {}, address ? element('a', { href: address }, text) : text);
     update(
         list,
-        warnings.filter(Boolean).map(([text, address]) => [text, () => item(text, address)]),
+        warnings.map((warning) => [warning[0], () => item(warning)]),
     );
+}
+
+function item([text, address]) {
+    return element('li', {}, address ? element('a', { href: address }, text) : text);
 }

@@ -25,7 +25,9 @@ export function showChanges(events) {
 function row({ time, group, target, service, from, to, explanation, facts, behind, ambiguous }) {
     if (!group) {
         const hosts = element('a', { href: addressOf({ page: 'maintenance' }) }, target);
-        const cells = [hosts, facts.kind === 'maintenance_ends' ? 'maintenance has ended' : 'maintenance begins', since({ since: time })];
+        // The explanation ends with the reason and the author, after the first colon that is not in a time.
+        const note = element('div', { className: 'note' }, explanation.replace(/^.*?(: |$)/, ''));
+        const cells = [element('div', {}, hosts, note), facts.kind === 'maintenance_ends' ? 'maintenance has ended' : 'maintenance begins', since({ since: time })];
         return element('tr', { title: explanation }, ...cells.map((cell) => element('td', {}, cell)));
     }
     const host = hostName({ group, target, ambiguous });

@@ -1,4 +1,4 @@
-// Commands to copy into a terminal. The page itself changes nothing.
+// Commands to copy into a terminal, for those who may not make changes in the page.
 
 import { element } from './text.js';
 
@@ -6,25 +6,24 @@ import { element } from './text.js';
 const DEFAULT_PORT = '9862';
 
 /**
- * Returns the command that silences what is down now, with a button that copies it. A timed window
- * would also hide the next failure of a host that works.
- * @param {string[]} hosts The arguments that select the hosts.
+ * Returns a command with a button that copies it.
+ * @param {string[]} words The arguments of `heartprobe`.
+ * @param {boolean} needsRoot With users, a password counts and the account does not.
  * @returns {HTMLElement}
  */
-export function maintenanceCommand(hosts) {
-    // By default only local accounts may set maintenance, so a remote address would be refused.
-    const needsUrl = ['127.0.0.1', 'localhost', '[::1]'].includes(location.hostname) && location.port !== DEFAULT_PORT;
-    const url = document.baseURI.replace(/\/$/, '');
-    const words = [...hosts, '--until-up', '--reason', 'repair', ...(needsUrl ? ['--url', url] : [])];
-    const code = element('code', {}, `sudo heartprobe maintenance add ${words.map(quoted).join(' ')}`);
+export function commandToCopy(words, needsRoot) {
+    const root = new URL(document.baseURI);
+    // By default only local accounts may set maintenance, so a remote address or a proxy would be refused.
+    const isLocal = ['127.0.0.1', 'localhost', '[::1]'].includes(root.hostname) && root.pathname === '/';
+    const url = isLocal && root.port !== DEFAULT_PORT ? ['--url', root.origin] : [];
+    const code = element('code', {}, [...(needsRoot ? ['sudo'] : []), 'heartprobe', ...words, ...url].map(quoted).join(' '));
     const button = element('button', { type: 'button' }, 'Copy');
     button.addEventListener('click', () => {
         getSelection()?.selectAllChildren(code);
         // `navigator.clipboard` is missing on plain HTTP.
         button.textContent = document.execCommand('copy') ? 'Copied' : 'Press Ctrl+C';
     });
-    const effect = ' Once you run it, what is down now will not page until it is up again, however long that takes. Everything else still pages.';
-    return element('span', { className: 'command' }, 'On the monitor, run ', code, ' ', button, effect);
+    return element('p', { className: 'command' }, code, ' ', button);
 }
 
 /**
@@ -33,5 +32,5 @@ export function maintenanceCommand(hosts) {
  * @returns {string}
  */
 function quoted(word) {
-    return /^[\w./:-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+    return /^[\w./:=-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }

@@ -44,6 +44,7 @@ export class Group {
         this.hasUnannounced = counts.subarray(UNANNOUNCED, OLD).some(Boolean);
         this.hasOld = counts.subarray(OLD, IN_MAINTENANCE).some(Boolean);
         this.inMaintenance = counts.subarray(IN_MAINTENANCE).reduce((sum, count) => sum + count, 0);
+        this.downInMaintenance = ['dead', 'down', 'zombie'].reduce((sum, state) => sum + counts[IN_MAINTENANCE + STATES.indexOf(state)], 0);
         this.notUp = SHOWN_NOT_UP.reduce((sum, state) => sum + this.counts[state], 0);
     }
 

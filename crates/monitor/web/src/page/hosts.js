@@ -2,10 +2,10 @@
 
 import { actionNotes } from './action-notes.js';
 import { addressOf } from './address.js';
-import { ask } from './api.js';
 import { choice } from './choices.js';
 import { MEASURES, SPARKLINE, measureCells, measureHeaders, showMeasuredRows } from './measures.js';
 import { pagingSentence } from './paging.js';
+import { searchHosts, searchedSelector } from './search.js';
 import { withSlowness } from './slow.js';
 import { NOT_UP, hostMark, stateFilter, stateName } from './states.js';
 import { element, number, since, update, withAuthor } from './text.js';
@@ -29,7 +29,7 @@ const FOLDED = { phone: 6, desktop: 8 };
 /** A list of all hosts is not folded up to this length, and else is folded to it. */
 const SHORT = 24;
 
-/** The view in which the reader has asked for all rows. */
+/** The address at which the reader has asked for all rows. */
 let unfolded = null;
 
 const [section, news, graphs] = ['#hosts', '#news', '#graphs'].map((selector) => document.querySelector(selector));
@@ -43,7 +43,7 @@ export async function askHosts({ group, label, state, text, maintenance, sort },
     const isSmall = count <= SMALL;
     const isTrouble = !(state || text || maintenance || sort || isSmall);
     const isWhole = isSmall && !(state || text || maintenance || sort);
-    const page = await ask('targets', {
+    const page = await searchHosts({
         group,
         label,
         text,
@@ -71,7 +71,7 @@ export async function findHost(view) {
 function rowLimit({ isTrouble, isWhole, targets }, view) {
     const isPhone = matchMedia('(max-width: 800px)').matches;
     const isLong = isTrouble || (isWhole && targets.length > SHORT);
-    if (!isLong || view.isWall || view === unfolded) {
+    if (!isLong || view.isWall || location.href === unfolded) {
         return Infinity;
     }
     return isPhone ? FOLDED.phone : isTrouble ? FOLDED.desktop : SHORT;
@@ -109,8 +109,8 @@ function sortByUrgency(targets) {
     targets.sort((one, other) => rank(one) - rank(other) || one.behind - other.behind);
 }
 
-/** Lists these hosts. */
-export function showHosts(page, view, incidents) {
+/** Lists these hosts. `excused`: how many hosts of the fleet are down in maintenance. */
+export function showHosts(page, view, incidents, excused) {
     const targets = page.targets.map((target) => withSlowness(target, incidents));
     if (page.isWhole) {
         sortByUrgency(targets);
@@ -122,14 +122,16 @@ export function showHosts(page, view, incidents) {
     unfold.hidden = shown.length === targets.length;
     unfold.textContent = `Show ${number(targets.length - shown.length)} more`;
     unfold.onclick = () => {
-        unfolded = view;
-        showHosts(page, view, incidents);
+        unfolded = location.href;
+        showHosts(page, view, incidents, excused);
         rows.children[shown.length].querySelector('a').focus();
     };
     const isFiltered = view.group || view.label || view.state || view.text || view.maintenance;
     const all = isFiltered ? element('a', { href: addressOf({ isWall: view.isWall }) }, 'show all') : '';
     const services = view.text && targets.length === 0 ? [' ', element('a', { href: addressOf({ page: 'services', text: view.text }) }, 'search services')] : [];
-    update(title, [[location.search + page.isTrouble + services.length, () => element('span', {}, heading(view, page.isTrouble), ' ', all, ...services)]]);
+    const label = targets.length > 0 && searchedSelector(view);
+    const part = label ? [' ', element('a', { href: addressOf({ group: view.group, label }) }, 'open their view')] : [];
+    update(title, [[location.search + page.isTrouble + services.length + part.length, () => element('span', {}, heading(view, page.isTrouble), ...part, ' ', all, ...services)]]);
     update(head, [[location.search + page.hasUptimes, () => headers(view, page.hasUptimes)]]);
     head.parentElement.hidden = page.targets.length === 0;
     const signature = ({ group, target, state, behind, since, cause, flapping, lossy, loss, maintenance, paging, actions, rtt_seconds: rtt }) =>
@@ -140,7 +142,7 @@ export function showHosts(page, view, incidents) {
         refreshUptimes(MAX_REPORTED, showUptimes);
     }
     title.hidden = page.isTrouble && !isFiltered && targets.length === 0;
-    const none = isFiltered ? 'None.' : 'No host is down.';
+    const none = isFiltered ? 'None.' : `No host is down${excused > 0 ? `, except for ${number(excused)} in maintenance` : ''}.`;
     const more = page.next && unfold.hidden ? `These are the ${view.sort ? 'worst' : 'newest'} ${number(LISTED)}. A group, a state or a search shows others.` : '';
     note.textContent = page.targets.length === 0 || (page.isWhole && !isFiltered && !page.targets.some(isDown)) ? none : more;
 }

@@ -3,42 +3,75 @@
 import { actionSentence } from './action-notes.js';
 import { addressOf, selectorOf } from './address.js';
 import { ask } from './api.js';
-import { maintenanceCommand } from './command.js';
+import { warningList, warningsOf } from './banners.js';
 import { askGraph, graphSection } from './incident-graph.js';
 import { incidentLink, severityMark, subjectOf, symptom } from './incidents.js';
+import { servingList } from './serving.js';
 import { smokeSignature } from './smoke.js';
 import { shownState, stateMark } from './states.js';
 import { list, table } from './table.js';
-import { element, hostName, number, showParts, since } from './text.js';
+import { element, hostName, number, showParts, since, withAuthor } from './text.js';
+import { endButton, silenceButton } from './window-actions.js';
 
 const page = document.querySelector('#page');
 
 /**
- * Asks for the incident and its graph.
+ * Asks for the incident, its graph, and the windows that silence it.
  * @param {{ incident: string, since: string, until: string }} view
  * @param {?number} _fleet
  * @param {Promise<object>} monitor Tells the topology.
- * @returns {Promise<{ incident: object, smoke: ?object }>}
+ * @returns {Promise<{ incident: object, smoke: ?object, silences: object[] }>}
  */
 export async function load(view, _fleet, monitor) {
     const [incident] = await Promise.all([ask(`incidents/${encodeURIComponent(view.incident)}`), monitor]);
-    return { incident, smoke: await askGraph(incident, view) };
+    // The incident matters more than its windows.
+    const [smoke, windows] = await Promise.all([askGraph(incident, view), ask('maintenance').catch(() => [])]);
+    return { incident, smoke, silences: windows.filter(({ hosts }) => hosts === `incident ${incident.id}`) };
 }
 
 /**
  * Shows the incident.
- * @param {{ incident: object, smoke: ?object }} answer
+ * @param {{ incident: object, smoke: ?object, silences: object[] }} answer
+ * @param {object} _view
+ * @param {object} monitor
  */
-export function show({ incident, smoke }) {
-    const { members, timeline, ...report } = incident;
+export function show({ incident, smoke, silences }, _view, monitor) {
+    const { members, timeline, serving, ...report } = incident;
+    const canBeSilenced = isDown(incident);
+    const warnings = warningsOf(monitor);
     showParts(page, [
         [incident.scope, () => element('h1', {}, subjectOf(incident))],
         [report, () => element('p', { className: 'verdict' }, severityMark(incident), ': ', symptom(incident))],
+        [serving, () => servingList(serving)],
+        [canBeSilenced, () => element('p', { className: 'buttons', hidden: !canBeSilenced }, silenceButton({ incident: incident.id }, subjectOf(incident)))],
+        [silences, () => element('div', {}, ...silences.map(silenceLine))],
+        [warnings, () => warningList(warnings)],
         [report, () => list(facts(incident))],
         [smokeSignature(smoke), () => graphSection(smoke, Math.min(1000, page.clientWidth))],
         [[timeline, incident.actions, incident.ended], () => table('Timeline', ['Time', 'Event'], course(incident))],
         [members, () => table(membersTitle(incident), ['State now', 'Host', 'Why'], members.map(memberRow))],
     ]);
+}
+
+/**
+ * Returns whether an incident has hosts that are down, which a silence can wait for.
+ * @param {object} incident
+ * @returns {boolean}
+ */
+function isDown({ kind, rule, members, selector, until }) {
+    const isOutage = ['down', 'zombie', 'service'].includes(kind) && rule !== 'restarts';
+    const isGroup = selector.length === 1 && selector[0][0] === 'group';
+    // A group below its `min_up` can still have working hosts.
+    return !until && isOutage && (members.length > 0 || isGroup && rule !== 'min_up');
+}
+
+/**
+ * @param {import('./window-actions.js').Window} window
+ * @returns {HTMLElement}
+ */
+function silenceLine(window) {
+    const hosts = window.targets === 1 ? '1 host is' : `${number(window.targets)} hosts are`;
+    return element('p', { className: 'buttons silence' }, element('span', {}, `${hosts} silenced: ${withAuthor(window.reason, window.author)}.`), endButton(window));
 }
 
 /**
@@ -55,13 +88,9 @@ function facts(incident) {
     const isGroup = selector.length === 1 && selector[0][0] === 'group';
     const label = selector.map(([name, value]) => selectorOf(name, value)).join();
     const hosts = addressOf(isGroup ? { group: selector[0][1], state, sort } : { label, state, sort });
-    const isOutage = ['down', 'zombie', 'service'].includes(kind) && incident.rule !== 'restarts';
-    // A group below its `min_up` can still have working hosts.
-    const isDown = isOutage && (incident.members.length > 0 || isGroup && incident.rule !== 'min_up');
     return [
         ['First step', incident.first_step],
         ['Tried', incident.tried && actionSentence(incident.tried)],
-        ['Silence it', !until && isDown && maintenanceCommand(['--incident', incident.id])],
         ['Rule', incident.reason && `${incident.rule}: ${incident.reason}`],
         ['Since', since(incident)],
         ['Until', until && since({ since: until })],

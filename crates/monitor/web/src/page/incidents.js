@@ -47,10 +47,22 @@ export function severityMark({ severity, until, ended, withdrawn, continued, end
  * @returns {string}
  */
 export function subjectOf({ scope, subject, ambiguous }) {
+    if (scope.startsWith('job=')) {
+        return `job ${jobName(scope)}`;
+    }
     const [, kind, group, name] = scope.match(/^(target|service)=([^/]*\/)(.+)/s) ?? [];
     const path = ambiguous ? group + name : name;
     const end = path?.lastIndexOf('/');
     return subject || (kind === 'service' ? `${path.slice(end + 1)} on ${path.slice(0, end)}` : path ?? scope);
+}
+
+/**
+ * Returns the job of a scope as its summary calls it: `backup`, or `backup on db-1`.
+ * @param {string} scope
+ * @returns {string}
+ */
+function jobName(scope) {
+    return scope.replace(/^job=(\*\/)?/, '').replace(/^(.+)\/([^/]+)$/s, '$2 on $1');
 }
 
 /**
@@ -62,7 +74,7 @@ export function subjectOf({ scope, subject, ambiguous }) {
 export function symptom(incident, timeZone) {
     // The total at the end of `summary` held only when the alert was sent.
     const summary = summaryIn({ ...incident, summary: incident.lasting_summary ?? incident.summary }, timeZone);
-    const shown = [incident.scope, subjectOf(incident)].find((name) => summary.startsWith(name));
+    const shown = [incident.scope, subjectOf(incident), ...(incident.kind === 'job' ? [jobName(incident.scope)] : [])].find((name) => summary.startsWith(name));
     return shown ? summary.slice(shown.length).replace(/^:? /, '') : summary;
 }
 

@@ -15,10 +15,12 @@ import * as monitor from './monitor.js';
 import { showNavigation } from './navigation.js';
 import * as overview from './overview.js';
 import { refresh } from './refresh.js';
+import { searchedSelector } from './search.js';
 import * as services from './services.js';
 import * as target from './target.js';
 import { updateAges } from './text.js';
 import { setDemo } from './time-range.js';
+import { setRights } from './window-form.js';
 import { setTopology } from './zones.js';
 
 /** Each has a function `load`, which asks for what a view needs, and `show`, which shows it. */
@@ -80,6 +82,7 @@ async function loadReport() {
         location.reload();
     }
     setTopology(answer.topology);
+    setRights(answer);
     setDemo(Boolean(answer.demo));
     return answer;
 }
@@ -105,7 +108,7 @@ function show(answers) {
     answered = new Date();
     let content;
     [report, content] = answers;
-    drawPart('the warnings', () => showBanners(report));
+    drawPart('the warnings', () => showBanners(report, view.page !== 'incident' || content instanceof Problem));
     drawPart('the header', () => showNavigation(report, view));
     if (content instanceof Problem) {
         problem.textContent = content.message;
@@ -135,10 +138,11 @@ function showView() {
     const before = view;
     view = currentView();
     document.body.classList.toggle('wall', view.isWall ?? false);
-    if (document.activeElement !== search) {
+    document.body.classList.toggle('incident', view.page === 'incident');
+    if (search.value.trim() !== (view.text ?? '')) {
         search.value = view.text ?? '';
     }
-    search.placeholder = view.page === 'services' ? 'Search services' : 'Search hosts';
+    search.placeholder = view.page === 'services' ? 'Search services' : 'Search hosts or labels';
     fleet.hidden = view.page !== 'fleet';
     fleet.classList.toggle('searched', Boolean(view.text));
     page.hidden = !fleet.hidden;
@@ -169,18 +173,20 @@ search.addEventListener('keydown', async ({ key, isComposing }) => {
     if (view === searched) {
         // This closes a phone's keyboard.
         fleet.focus({ preventScroll: true });
-        if (host) {
-            go(addressOf(host));
+        const label = searchedSelector(view);
+        if (host || label) {
+            go(addressOf(host ?? { group: view.group, label }));
         }
     }
 });
 document.querySelector('#skip').addEventListener('click', () => (fleet.hidden ? page : fleet).focus());
 document.addEventListener('keydown', (event) => {
-    if (event.key === '/' && document.activeElement !== search) {
+    if (event.key === '/' && !event.target.closest?.('input, dialog')) {
         event.preventDefault();
         search.select();
     }
 });
+addEventListener('maintenancechange', look);
 addEventListener('resize', showFleet);
 matchMedia('(prefers-color-scheme: dark)').addEventListener('change', showFleet);
 setInterval(updateAges, 1_000);

@@ -4,6 +4,7 @@ import { addressOf } from './address.js';
 import { ask } from './api.js';
 import { table } from './table.js';
 import { element, number, showParts, withAuthor } from './text.js';
+import { endButton } from './window-actions.js';
 
 const TIME = new Intl.DateTimeFormat(undefined, {
     weekday: 'short',
@@ -14,12 +15,12 @@ const TIME = new Intl.DateTimeFormat(undefined, {
     hourCycle: 'h23',
 });
 
-const COLUMNS = ['Hosts', 'Targets', 'From', 'Until', 'Repeats', 'Reason', 'Id'];
+const COLUMNS = ['Hosts', 'Targets', 'From', 'Until', 'Repeats', 'Reason', 'Id', 'Action'];
 
 const page = document.querySelector('#page');
 
 /** @typedef {{ id: string, hosts: string, targets: number, first: { group: string, target: string }[], since: string, until: string,
- *     until_up: boolean, reason: string, planned: boolean, cron: ?string, time_zone: ?string }} Window */
+ *     until_up: boolean, reason: string, author: ?string, planned: boolean, cron: ?string, time_zone: ?string }} Window */
 
 /**
  * Asks for all windows.
@@ -35,7 +36,7 @@ export function load() {
  */
 export function show(windows) {
     const part = (title, wanted) => [wanted, () => table(title, COLUMNS, wanted.map(row))];
-    const note = windows.length === 0 ? 'No maintenance holds or is planned. To add some: heartprobe maintenance add --help' : '';
+    const note = windows.length === 0 ? 'No maintenance holds or is planned. To add some, open a host, a group, a rack or a site.' : '';
     showParts(page, [
         [0, () => element('h1', {}, 'Maintenance')],
         part('Now', windows.filter(({ planned }) => !planned)),
@@ -48,9 +49,10 @@ export function show(windows) {
  * @param {Window} window
  * @returns {(string | HTMLElement)[]}
  */
-function row({ id, hosts, targets, covers, first, since, until, until_up: untilUp, reason, author, cron, time_zone: zone }) {
+function row(window) {
+    const { id, hosts, targets, covers, first, since, until, until_up: untilUp, reason, author, cron, time_zone: zone } = window;
     const incident = /^incident (\w+)$/.exec(hosts)?.[1];
     const address = addressOf(targets === 1 ? first[0] : { incident, label: hosts, maintenance: untilUp && 'true' });
     const [from, to] = [since, until].map((time) => element('time', { dateTime: time, title: time }, TIME.format(new Date(time))));
-    return [targets === 0 ? hosts : element('a', { href: address }, hosts), covers ?? number(targets), from, untilUp ? 'each host is up' : to, cron ? `${cron} (${zone})` : '', withAuthor(reason, author), id];
+    return [targets === 0 ? hosts : element('a', { href: address }, hosts), covers ?? number(targets), from, untilUp ? (incident ? 'it recovers' : 'each host is up') : to, cron ? `${cron} (${zone})` : '', withAuthor(reason, author), id, endButton(window)];
 }

@@ -69,7 +69,7 @@ export function show([hosts, common, changes, incidents, zones, smoke, grid, del
     showSites({ zones: zones.value ?? [], groups: listed, hosts: hosts.value?.targets ?? [], incidents: open });
     drawPart('the graph', () => update(graph, [[smokeSignature(answerOf(smoke)), () => smokeSection(smoke.value, width)]]));
     drawPart('the small graphs', () => update(graphs, [[gridSignature(answerOf(grid)), () => gridSection(grid.value, width)]]));
-    drawPart('the hosts', () => showHosts(answerOf(hosts), view, open));
+    drawPart('the hosts', () => showHosts(answerOf(hosts), view, open, downInMaintenance(listed)));
     drawPart('the delays', () => showDelays(answerOf(delays), hosts.value?.isTrouble));
     drawPart('the groups', () => {
         figures = new Map(answerOf(ofGroups).groups.map((group) => [group.group, group]));
@@ -113,7 +113,11 @@ function showStates(shown, view) {
     const knownDead = shown.reduce((sum, group) => sum + group.knownDead, 0);
     showCounts(counts, total, view, inMaintenance, knownDead);
     const trouble = SHOWN_NOT_UP.filter((state) => total(state) > 0).map((state) => `${number(total(state))} ${stateName(state)}`);
-    news.textContent = trouble.join(', ') || 'no host is down';
+    news.textContent = trouble.join(', ') || `no host is down${downInMaintenance(shown) > 0 ? ' outside maintenance' : ''}`;
+}
+
+function downInMaintenance(groups) {
+    return groups.reduce((sum, group) => sum + group.downInMaintenance, 0);
 }
 
 /** Lists the groups, first those with the largest share of hosts that are not up. */

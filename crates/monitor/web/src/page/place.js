@@ -1,7 +1,8 @@
 // Which part of the fleet a view shows: its heading, and the incidents that belong to it.
 
-import { addressOf } from './address.js';
+import { addressOf, selectorOf } from './address.js';
 import { element, update } from './text.js';
+import { maintenanceButton } from './window-actions.js';
 import { selectorOfZone } from './zones.js';
 
 const place = document.querySelector('#place');
@@ -17,7 +18,10 @@ export function showPlace({ group, label, since, until, isWall }, zone) {
         const above = zone.slice(0, -1).map((part, at) => link(part.join(' '), selectorOfZone(zone.slice(0, at + 1))));
         const name = zone.at(-1)?.join(' ') ?? [group && `group ${group}`, label].filter(Boolean).join(' with ');
         const links = [link('Fleet', ''), ...above].flatMap((one) => [one, ' › ']);
-        return element('div', {}, element('nav', { ariaLabel: 'Larger parts of the fleet' }, ...links), element('h1', {}, name));
+        const hosts = [group && selectorOf('group', group), label].filter(Boolean).join();
+        const report = element('a', { href: addressOf({ page: 'report', group, label }) }, 'Availability report');
+        const actions = element('p', { className: 'buttons' }, maintenanceButton(hosts, name), report);
+        return element('div', {}, element('nav', { ariaLabel: 'Larger parts of the fleet' }, ...links), element('h1', {}, name), actions);
     };
     update(place, group || label ? [[[location, zone].join(), create]] : []);
 }

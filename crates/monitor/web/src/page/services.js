@@ -4,9 +4,9 @@ import { actionNotes } from './action-notes.js';
 import { addressOf } from './address.js';
 import { ask } from './api.js';
 import { showCounts } from './counts.js';
-import { NOT_UP, WORST_FIRST, stateMark } from './states.js';
+import { NOT_UP, WORST_FIRST, serviceMark, stateMark } from './states.js';
 import { table } from './table.js';
-import { element, number, serviceCause, showParts, since } from './text.js';
+import { element, number, serviceCause, showParts, since, withAuthor } from './text.js';
 
 /** How many are listed. */
 const LISTED = 200;
@@ -32,7 +32,7 @@ export function show([{ services, next }, names], view) {
     const listed = view.state || (view.text ? 'Found' : view.service ? 'Hosts' : 'Not up');
     const none = isFiltered ? 'None.' : names.services.length === 0 ? 'No service sends heartbeats to this monitor.' : 'No service is down.';
     const more = next ? `These are the ${view.service ? 'first' : 'newest'} ${number(LISTED)}.` : '';
-    const rows = () => services.map((service) => [element('span', {}, stateMark(service.state), ...actionNotes(service)), name(service, view), host(service, view), since(service), why(service)]);
+    const rows = () => services.map((service) => [element('span', {}, serviceMark(service), ...actionNotes(service)), name(service, view), host(service, view), since(service), why(service)]);
     const summaries = view.state ? [] : names.services;
     const byName = names.next ? `By name, the first ${number(LISTED)}` : view.service ? 'On all its hosts' : 'By name';
     showParts(page, [
@@ -60,6 +60,6 @@ function host({ group, target }, { service }) {
     return element('span', {}, element('a', { href: addressOf({ group, target }) }, target), ' ', inGroup);
 }
 
-function why({ service, cause, flapping }) {
-    return serviceCause(service, cause) + (flapping ? '; flapping' : '');
+function why({ service, cause, flapping, maintenance, maintenance_author: author }) {
+    return serviceCause(service, cause) + (flapping ? '; flapping' : '') + (maintenance === undefined ? '' : `; in maintenance: ${withAuthor(maintenance, author)}`);
 }

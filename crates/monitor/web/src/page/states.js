@@ -55,6 +55,11 @@ export function hostMark(host) {
     return host.slow ? stateMark('overloaded', 'slow') : stateMark(shownState(host));
 }
 
+/** Shows the state of a service, and whether it is in maintenance. */
+export function serviceMark({ state, maintenance }) {
+    return stateMark(state, maintenance === undefined ? state : `${state}, in maintenance`);
+}
+
 /** Shows a state with its colour, by its own name or by another text. */
 export function stateMark(state, text = state) {
     return element('span', { className: `state ${state}` }, text);

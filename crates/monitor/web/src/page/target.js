@@ -3,7 +3,6 @@
 import { actionNotes } from './action-notes.js';
 import { addressOf, selectorOf } from './address.js';
 import { ask } from './api.js';
-import { maintenanceCommand } from './command.js';
 import { lastEvents } from './events.js';
 import { answerOf, drawPart } from './failures.js';
 import { askHeadlines } from './incidents.js';
@@ -12,10 +11,11 @@ import { pagingSentence } from './paging.js';
 import { pings } from './pings.js';
 import { withSlowness } from './slow.js';
 import { askSmoke, smokeSection, smokeSignature } from './smoke.js';
-import { hostMark, stateAfter, stateMark } from './states.js';
+import { hostMark, serviceMark, stateAfter, stateMark } from './states.js';
 import { list, table } from './table.js';
 import { duration, element, milliseconds, number, serviceCause, showParts, since, withAuthor } from './text.js';
 import { timeline } from './timeline.js';
+import { maintenanceButton, silenceButton } from './window-actions.js';
 
 /** How many changes are listed. */
 const LISTED = 20;
@@ -34,7 +34,8 @@ let missing = null;
 /** Asks for a target and its changes. One that was removed has only these. */
 export async function load(view, fleet, monitor) {
     const { group, target } = view;
-    const path = ['targets', group, target].map(encodeURIComponent).join('/');
+    // Proxies decode, merge or refuse the slashes of a name in the path.
+    const path = `${group}${target}`.includes('/') ? `target?${new URLSearchParams({ group, target })}` : ['targets', group, target].map(encodeURIComponent).join('/');
     const [found, changes, smoke] = await Promise.all([find(path, fleet), askChanges({ group, target, actions: true }), monitor.then(() => askSmoke(view))]);
     if (!found && !changes.length) {
         throw missing.problem;
@@ -70,15 +71,16 @@ export function show({ found, changes, smoke, open }, { group, target }, monitor
         showParts(page, [...name, [null, () => element('p', { className: 'verdict' }, 'This host is no longer monitored.')], graph, past]);
         return;
     }
-    const { state, since: begin, cause, flapping, maintenance } = found;
+    const begin = beginning(found, changes);
+    const { state, cause, flapping, maintenance } = found;
     const canBeSilenced = maintenance === null && (found.behind || ['dead', 'zombie'].includes(state));
     // In its first hour the scale of the states changes all the time.
     const moment = monitor.age_seconds < 3600 ? Date.now() : Math.floor(Date.now() / 60_000);
     const isEventful = changes.some(({ time, to, action }) => (action || ['dead', 'zombie'].includes(to)) && Date.now() - Date.parse(time) < RECENT);
     showParts(page, [
         ...name,
-        [[state, found.behind, begin, cause, flapping, maintenance, found.paging, found.lossy && found.loss, found.mtu_limit, found.actions], () => verdict(found)],
-        [[group, canBeSilenced], () => element('p', { hidden: !canBeSilenced }, 'Is it under repair? ', maintenanceCommand([`${group}/${target}`]))],
+        [[state, found.behind, begin, cause, flapping, maintenance, found.paging, found.lossy && found.loss, found.mtu_limit, found.actions], () => verdict(found, begin)],
+        [[group, canBeSilenced, maintenance === null], () => buttons(found, canBeSilenced)],
         // The age of the last beat is news, too.
         [[found.services, found.services.map((service) => service.beat_age_seconds)], () => services(found.services)],
         ...(isEventful ? [past] : []),
@@ -91,7 +93,21 @@ export function show({ found, changes, smoke, open }, { group, target }, monitor
     ]);
 }
 
-function verdict(found) {
+/** Returns since when a host has its state. The monitor counts `up` from its own start, but the history knows the change before that. */
+function beginning(found, changes) {
+    const last = changes.find(({ service, action, from, to }) => service === null && !action && from !== to);
+    const isOlder = found.state === 'up' && last?.to === 'up' && Date.parse(last.time) < Date.parse(found.since);
+    const earlier = isOlder ? (Date.parse(found.since) - Date.parse(last.time)) / 1000 : 0;
+    return { since: isOlder ? last.time : found.since, age_seconds: found.age_seconds + earlier };
+}
+
+function buttons({ group, target, maintenance }, canBeSilenced) {
+    const hosts = `${group}/${target}`;
+    const windows = maintenance === null ? null : element('a', { href: addressOf({ page: 'maintenance' }) }, 'See or end its window');
+    return element('p', { className: 'buttons' }, canBeSilenced ? silenceButton({ hosts }, target) : null, maintenanceButton(hosts, target), windows);
+}
+
+function verdict(found, begin) {
     const maintenance = found.maintenance === null ? '' : ` In maintenance: ${withAuthor(found.maintenance, found.maintenance_author)}.`;
     const flapping = found.flapping ? ' It goes down again and again.' : '';
     const lossy = found.lossy ? ` It is lossy: ${Math.round(100 * found.loss)} % of its last 60 pings were lost.` : '';
@@ -102,7 +118,7 @@ function verdict(found) {
         { className: 'verdict' },
         hostMark(found),
         ' since ',
-        since(found.slow ?? found),
+        since(found.slow ?? begin),
         `: ${found.cause}.${lossy}${mtu}${flapping}${maintenance}${elsewhere}`,
         ...actionNotes(found),
         ...(found.paging ? [element('br'), pagingSentence(found.paging)] : []),
@@ -144,7 +160,7 @@ function hostTime({ host_time_seconds: own, rtt_seconds: rtt }) {
 function services(services) {
     const rows = services.map((service) => {
         const age = service.beat_age_seconds;
-        return [service.service, stateMark(service.state), since(service), serviceCause(service.service, service.cause), age === null ? 'never' : `${duration(age)} ago`];
+        return [service.service, serviceMark(service), since(service), serviceCause(service.service, service.cause), age === null ? 'never' : `${duration(age)} ago`];
     });
     return table('Services', ['Service', 'State', 'Since', 'Why', 'Last beat'], rows);
 }
