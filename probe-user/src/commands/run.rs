@@ -40,7 +40,7 @@ use heartprobe_os::{
     threads,
 };
 use heartprobe_pipeline as monitor;
-use heartprobe_pipeline::{SavedState, StateSaver};
+use heartprobe_pipeline::{SavedState, StateFiles};
 use heartprobe_values::size;
 use heartprobe_verdicts::verdict::State;
 use heartprobe_web::{self as web, ExternalLink, Web};
@@ -252,8 +252,8 @@ impl RunArgs {
             tokio::spawn(web::serve_start(listener, access.clone(), started)?);
         }
         let storage = StorageFolder::lock(self.storage.as_deref()).await?;
-        let mut daemon = tokio::select! {
-            daemon = self.start(config, features, &storage.path) => daemon?,
+        let (mut daemon, files) = tokio::select! {
+            started = self.start(config, features, &storage.path) => started?,
             _ = stop.recv() => return Ok(ExitCode::SUCCESS),
         };
         let scheme = access.borrow().scheme();
@@ -272,12 +272,8 @@ impl RunArgs {
         }
         let exporter = Arc::new(daemon.exporter());
         let live = exporter.live.clone();
-        let saver = StateSaver {
-            exporter: exporter.clone(),
-            folder: storage.path.clone(),
-            earlier: daemon.earlier_state(),
-        };
-        let mut readers = Self::start_readers(&saver);
+        let saver = files.keep(exporter.clone(), daemon.earlier_state());
+        let mut readers = Self::start_readers(&exporter);
         let folder =
             HistoryFolder { path: storage.path.join(history::FOLDER), most: self.retention };
         let history = Some(folder.path.clone());
@@ -317,25 +313,22 @@ impl RunArgs {
         drop(end);
         readers.abort_all();
         // The last save needs it after the daemon has gone.
-        let _earlier = saver.earlier.upgrade();
+        let _earlier = daemon.earlier_state().upgrade();
         let (stopped, features) = daemon.stop();
         recorder.close();
-        tokio::join!(saver.save_last(), features.stop());
+        tokio::join!(saver.close(), features.stop());
         server.await.context("serving the metrics")?;
         // The error that ended the prober says more than that it has ended.
         stopped.and(followed).map(|()| ExitCode::SUCCESS)
     }
 
-    /// Starts the tasks that read verdicts: for systemd, for the log, and for the next start.
-    fn start_readers(saver: &StateSaver) -> JoinSet<()> {
-        let exporter = &saver.exporter;
+    /// Starts the tasks that read verdicts: for systemd and for the log.
+    fn start_readers(exporter: &Arc<Exporter>) -> JoinSet<()> {
         let live = &exporter.live;
         let mut readers = JoinSet::new();
         readers.spawn(report(exporter.clone()));
         let log = monitor::log_changes(live.clone());
-        let save = saver.clone().run();
         readers.spawn(supervisor::task("event-log", Duty::Auxiliary, log));
-        readers.spawn(supervisor::task("saver", Duty::Auxiliary, save));
         readers
     }
 
@@ -345,14 +338,16 @@ impl RunArgs {
         config: Config,
         mut features: Features,
         storage: &Path,
-    ) -> anyhow::Result<Daemon> {
+    ) -> anyhow::Result<(Daemon, StateFiles)> {
         let cluster = config.cluster.clone();
         let membership = cluster.map(|cluster| cluster.membership(self.cluster_name.clone()));
         let membership = membership.transpose()?;
-        let (saved, opened) =
+        let ((saved, files), opened) =
             tokio::join!(SavedState::read(storage), features.open(&self.features.0, storage));
         opened?;
-        Daemon::start(config, self.config.clone(), membership, saved, storage, features).await
+        let path = self.config.clone();
+        let daemon = Daemon::start(config, path, membership, saved, storage, features).await?;
+        Ok((daemon, files))
     }
 }
 

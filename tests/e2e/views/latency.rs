@@ -155,7 +155,7 @@ fn failing_disk_is_logged_and_stops_no_verdict() {
     let config = format!("defaults: {{interval: 1s}}\n{}", fleet.configure(files.path()));
     let daemon = Daemon::run_in(files, &net.monitor, &config);
     until_all_up(&daemon, &fleet);
-    poll(WITHIN, || daemon.lines_with("cannot record delay and loss in ").pop())
+    poll(WITHIN, || daemon.lines_with("cannot save the delay history in ").pop())
         .expect("it is logged");
     assert_eq!(daemon.get("/api/v1/latency?group=web").unwrap().status, 503);
     fleet.kill(&host(0, 1));

@@ -4,11 +4,9 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
-    sync::{Mutex, PoisonError},
 };
 
-/// The files whose damage has been logged.
-static LOGGED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+use crate::faults;
 
 /// A damaged file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,10 +17,9 @@ pub struct Damage {
 }
 
 impl Damage {
-    /// Notes that a file with this content is damaged. That is logged once for each file.
+    /// Notes that a file with this content is damaged. That is reported once for each file.
     pub fn found(file: PathBuf, content: &'static str) -> Self {
-        let mut logged = LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
-        if logged.insert(file.clone()) {
+        if faults::report_loss(&file, content) {
             tracing::warn!(
                 "{} is damaged, so {content} may be missing; its readable records still count. Check the disk",
                 file.display()

@@ -16,12 +16,3 @@ pub async fn with_timeout<T: Send + 'static>(
     let result = threads::run(detector.observe(access));
     detector.wait(result, DISK_TIMEOUT).await??
 }
-
-/// Runs `write` at a lower priority than the probers, and waits for it without a time limit.
-pub async fn in_background(write: Box<dyn FnOnce() -> io::Result<()> + Send>) -> io::Result<()> {
-    threads::run(move || {
-        threads::lower_priority();
-        write()
-    })
-    .await?
-}

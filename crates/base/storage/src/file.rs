@@ -1,18 +1,19 @@
 //! Files that hold state for the next run. A [`SavedFile`] is compressed with gzip (RFC 1952), which also adds a checksum.
 
 use std::{
+    fmt::Display,
     fs::{self, File, Permissions},
     io::{self, BufWriter, Read as _, Write},
-    os::unix::fs::PermissionsExt as _,
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _},
     path::Path,
 };
 
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
-use heartprobe_os::files;
+use heartprobe_os::{files, simulation};
 use rustix::fs::{FallocateFlags, fallocate};
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::{reading::Reading, unread};
+use crate::{faults, unread};
 
 /// Why a saved file cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -39,14 +40,52 @@ pub enum ReadError {
     Record,
 }
 
+/// Describes a file or folder in the storage folder.
+#[derive(Clone, Copy, Debug)]
+pub struct StateFile {
+    /// The file name.
+    pub name: &'static str,
+    /// What it holds. In messages, this follows the word "the".
+    pub content: &'static str,
+    /// What it means for the operator if it is unusable, for the log.
+    pub loss: &'static str,
+}
+
+impl StateFile {
+    /// Reads the file at `path`. Returns `None` if it is missing, or unreadable and so rejected.
+    pub fn read(&self, path: &Path) -> Option<Vec<u8>> {
+        files::remove_unfinished(path);
+        match fs::read(path) {
+            Ok(content) => return Some(content),
+            Err(error) if is_missing(&error) => faults::note_absent(path),
+            Err(error) => self.reject(path, &error),
+        }
+        None
+    }
+
+    /// Reports that the file at `path` is unusable as a whole or in part, and sets it aside.
+    pub fn reject(&self, path: &Path, error: &dyn Display) {
+        let _ = unread::set_aside(path);
+        faults::note_absent(path);
+        faults::report_loss(path, self.content);
+        let Self { content, loss, .. } = self;
+        let path = path.display();
+        tracing::warn!(%path, "cannot use the {content} of the last run in {path}: {error}; {loss}");
+    }
+}
+
+fn is_missing(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
+}
+
 /// Describes a compressed file in the storage folder.
 #[derive(Debug)]
 pub struct SavedFile {
     /// The file name.
     pub name: &'static str,
-    /// What the file holds, for the log.
+    /// See [`StateFile::content`].
     pub content: &'static str,
-    /// What it means for the operator if the file is unusable, for the log.
+    /// See [`StateFile::loss`].
     pub loss: &'static str,
     /// The format number. Increase it when older files can no longer be read.
     pub format: u32,
@@ -55,48 +94,18 @@ pub struct SavedFile {
 }
 
 impl SavedFile {
-    /// Reads the file in `folder`, for state that is of no use once the monitor has started.
-    /// Returns `None` if the file is missing or unusable, or if the disk hangs.
-    pub async fn read_in_time<T: Send + 'static>(
-        &'static self,
-        folder: &Path,
-        parse: fn(Vec<u8>) -> Result<T, ReadError>,
-    ) -> Option<T> {
-        let path = folder.join(self.name);
-        let folder = folder.to_owned();
-        let reading = Reading::start(vec![path.clone()], move || self.read(&folder, parse));
-        reading.await.in_time().unwrap_or_else(|| {
-            self.warn(&path, &io::Error::from(io::ErrorKind::TimedOut).into());
-            None
-        })
+    /// Returns what a [`Saver`](crate::Saver) needs to know about it.
+    pub const fn state(&self) -> StateFile {
+        StateFile { name: self.name, content: self.content, loss: self.loss }
     }
 
-    /// Reads the file in `folder`. It blocks, so call it within a [`Reading`]. Returns `None` if
-    /// the file is missing or unusable. An unusable file is logged and set aside.
+    /// Reads the file in `folder`. Returns `None` if it is missing, or unusable and so
+    /// [rejected](StateFile::reject).
     pub fn read<T>(&self, folder: &Path, parse: fn(Vec<u8>) -> Result<T, ReadError>) -> Option<T> {
         let path = folder.join(self.name);
-        let content = self.load(&path);
-        let parsed = content.and_then(|content| content.map(parse).transpose());
-        parsed.unwrap_or_else(|error| {
-            let _ = unread::set_aside(&path);
-            self.warn(&path, &error);
-            None
-        })
-    }
-
-    /// Returns the uncompressed content, or `None` if there is no file.
-    fn load(&self, path: &Path) -> Result<Option<Vec<u8>>, ReadError> {
-        files::remove_unfinished(path);
-        match File::open(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            file => Ok(Some(unpack(file?, self.most_bytes)?)),
-        }
-    }
-
-    fn warn(&self, path: &Path, error: &ReadError) {
-        let Self { content, loss, .. } = self;
-        let path = path.display();
-        tracing::warn!(%path, "cannot use the {content} of the last run in {path}: {error}; {loss}");
+        let packed = self.state().read(&path)?;
+        let parsed = unpack(&*packed, self.most_bytes).map_err(ReadError::Io).and_then(parse);
+        parsed.inspect_err(|error| self.state().reject(&path, error)).ok()
     }
 
     /// Checks the format number that was `found` in the file.
@@ -125,28 +134,36 @@ impl SavedFile {
         folder: &Path,
         write: &dyn Fn(&mut dyn Write) -> io::Result<()>,
     ) -> io::Result<()> {
-        replace_with(&folder.join(self.name), &|file| {
+        replace_with(&folder.join(self.name), &mut |file| {
             let mut packed = GzEncoder::new(file, Compression::fast());
             write(&mut packed)?;
             packed.finish()?.flush()
         })
     }
 
-    /// Atomically replaces the file in `folder` with `content` as JSON.
+    /// Works like [`replace`] for the file in `folder`, with `content` as JSON.
     pub fn replace_json(&self, folder: &Path, content: &impl Serialize) -> io::Result<()> {
-        self.replace(folder, &|file| write_json(file, content))
+        replace(&folder.join(self.name), &pack_json(content)?)
     }
 }
 
-/// Atomically replaces an uncompressed file, and creates its folder if necessary. Only the owner can read the new file.
+/// Works like [`replace_with`], but spares the disk if the file already has this content.
 pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
-    replace_with(path, &|file| file.write_all(content))
+    unread::check(path)?;
+    let may_be_same = fs::symlink_metadata(path).is_ok_and(|file| {
+        file.is_file() && file.mode() & 0o777 == 0o600 && file.len() == content.len() as u64
+    });
+    if may_be_same && fs::read(path).is_ok_and(|stored| stored == content) {
+        return Ok(());
+    }
+    replace_with(path, &mut |file| file.write_all(content))
 }
 
-/// Works like [`replace`], but appends zeros up to `size`, so that the file can later be
-/// overwritten on a full disk. Where the file system can allocate them, they are not written.
+/// Replaces a file, and appends zeros up to `size`. On a full disk, it overwrites that reserve in
+/// place, so the reader must ignore what follows the content.
 pub fn replace_padded(path: &Path, content: &[u8], size: u64) -> io::Result<()> {
-    replace_with(path, &|file| {
+    unread::check(path)?;
+    let replaced = replace_with(path, &mut |file| {
         let is_allocated = fallocate(&*file, FallocateFlags::empty(), 0, size).is_ok();
         file.write_all(content)?;
         if !is_allocated {
@@ -154,6 +171,13 @@ pub fn replace_padded(path: &Path, content: &[u8], size: u64) -> io::Result<()> 
             io::copy(&mut io::repeat(0).take(rest), file)?;
         }
         Ok(())
+    });
+    replaced.or_else(|error| {
+        let fits =
+            |file: &File| file.metadata().is_ok_and(|about| about.len() >= content.len() as u64);
+        let mut file = File::options().write(true).open(path).ok().filter(fits).ok_or(error)?;
+        file.write_all(content)?;
+        file.sync_all()
     })
 }
 
@@ -161,15 +185,19 @@ pub fn replace_padded(path: &Path, content: &[u8], size: u64) -> io::Result<()> 
 pub fn remove(path: &Path) -> io::Result<()> {
     unread::check(path)?;
     match fs::remove_file(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) if is_missing(&error) => Ok(()),
         removed => removed,
     }
 }
 
-fn replace_with(path: &Path, write: &dyn Fn(&mut File) -> io::Result<()>) -> io::Result<()> {
+/// Atomically replaces a file, and creates its folder if necessary. Only the owner can read it.
+pub fn replace_with(
+    path: &Path,
+    write: &mut dyn FnMut(&mut File) -> io::Result<()>,
+) -> io::Result<()> {
     unread::check(path)?;
     if let Some(folder) = path.parent() {
-        fs::create_dir_all(folder)?;
+        create_folder(folder)?;
     }
     files::replace_with(path, |file| {
         file.set_permissions(Permissions::from_mode(0o600))?;
@@ -177,8 +205,29 @@ fn replace_with(path: &Path, write: &dyn Fn(&mut File) -> io::Result<()>) -> io:
     })
 }
 
-/// Returns what [`SavedFile::replace_json`] would write.
-pub fn pack_json(content: &impl Serialize) -> io::Result<Vec<u8>> {
+/// Creates a folder, if it is missing, so that it survives a power cut.
+pub fn create_folder(folder: &Path) -> io::Result<()> {
+    if !folder.is_dir() {
+        fs::create_dir_all(folder)?;
+        // The monitor may lack the right to open the parent of its storage folder.
+        let _ = folder.parent().map(sync_folder);
+    }
+    Ok(())
+}
+
+/// Waits until the files that were replaced in a folder would survive a power cut.
+pub fn sync_folder(folder: &Path) -> io::Result<()> {
+    if simulation::os().is_some() {
+        return Ok(());
+    }
+    match File::open(folder).and_then(|folder| folder.sync_all()) {
+        // Some file systems cannot sync a folder.
+        Err(error) if is_missing(&error) || error.kind() == io::ErrorKind::InvalidInput => Ok(()),
+        synced => synced,
+    }
+}
+
+fn pack_json(content: &impl Serialize) -> io::Result<Vec<u8>> {
     let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
     write_json(&mut packed, content)?;
     packed.finish()
@@ -213,8 +262,6 @@ mod tests {
 
     #[test]
     fn padding_takes_space_and_cuts_nothing_off() {
-        use std::os::unix::fs::MetadataExt as _;
-
         let storage = tempfile::tempdir().unwrap();
         let path = storage.path().join("padded");
         replace_padded(&path, b"long", 2).unwrap();
@@ -226,33 +273,36 @@ mod tests {
         assert!(path.metadata().unwrap().blocks() * 512 >= 1 << 16);
     }
 
-    #[tokio::test]
-    async fn slow_parsing_loses_nothing() {
+    #[test]
+    fn file_is_replaced_only_if_its_bytes_change() {
         let storage = tempfile::tempdir().unwrap();
-        FILE.replace_json(storage.path(), &7).unwrap();
-        let read = FILE.read_in_time(storage.path(), |json| {
-            let began = std::time::Instant::now();
-            while began.elapsed() < crate::disk::DISK_TIMEOUT * 3 / 2 {
-                std::thread::yield_now();
-            }
-            Ok(json)
-        });
-        assert_eq!(read.await.unwrap(), b"7");
+        let save = |number: u8| {
+            FILE.replace_json(storage.path(), &number).unwrap();
+            File::open(storage.path().join(FILE.name)).unwrap()
+        };
+        let is_in_place = |file: &File| file.metadata().unwrap().nlink() == 1;
+        let first = save(7);
+        save(7);
+        assert!(is_in_place(&first));
+        save(8);
+        assert!(!is_in_place(&first));
     }
 
-    #[tokio::test]
-    async fn file_is_private_and_is_set_aside_if_its_format_differs() {
+    #[test]
+    fn file_is_private_and_is_set_aside_if_its_format_differs() {
         let storage = tempfile::tempdir().unwrap();
         let folder = storage.path().join("new");
-        let read =
-            || FILE.read_in_time(&folder, |json| FILE.parse_json(&json, |pair: &[u32; 2]| pair[0]));
-        assert_eq!(read().await, None);
+        let read = || FILE.read(&folder, |json| FILE.parse_json(&json, |pair: &[u32; 2]| pair[0]));
+        assert_eq!(read(), None);
         FILE.replace_json(&folder, &[2, 7]).unwrap();
-        assert_eq!(read().await, Some([2, 7]));
+        assert_eq!(read(), Some([2, 7]));
         let path = folder.join(FILE.name);
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+        assert_eq!(faults::lost(&folder), None);
         FILE.replace_json(&folder, &[3, 7]).unwrap();
-        assert_eq!(read().await, None);
+        assert_eq!(read(), None);
+        let lost = format!("lost stored numbers: {} is damaged or missing", path.display());
+        assert_eq!(faults::lost(&folder), Some(lost));
         assert!(!path.exists() && folder.join("numbers.unusable").exists());
     }
 }

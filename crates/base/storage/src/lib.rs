@@ -1,14 +1,14 @@
-//! The files of the storage folder, which outlive a monitor. Every part of the monitor saves its state with these modules:
+//! The files of the storage folder, which outlive a monitor. Each piece of saved state has a
+//! [`Saver`], and an [`Owner`] that writes it with these modules:
 //!
 //! | module | purpose |
 //! | --- | --- |
-//! | [`disk`] | accesses the disk on another thread, with or without a time limit |
-//! | [`mod@file`] | replaces a file atomically, checks its format number, and sets it aside if it is unusable |
+//! | [`mod@file`] | reads a file, sets it aside if it is unusable, and replaces it atomically |
 //! | [`supplement`] | overwrites in place what changes every few seconds |
-//! | [`reading`] | reads the state of the last run, and lets its owner take it in late |
-//! | [`unread`] | refuses to replace a file that has not been read |
-//! | [`failure_log`] | logs once that writes fail, and once that they work again |
+//! | [`append`] | appends records |
+//! | [`faults`] | collects what cannot be saved and what is lost, for the warning `storage` |
 //! | [`damage`] | reports damage to a file whose other records remain usable |
+//! | [`disk`] | accesses the disk on another thread, with a time limit |
 //! | [`lock`] | keeps a second monitor out of the folder |
 //!
 //! A backup of a running monitor can be restored, because the monitor either appends to a file or
@@ -22,11 +22,14 @@ pub mod append;
 pub mod damage;
 pub mod disk;
 pub mod failure_log;
+pub mod faults;
 pub mod file;
 pub mod lock;
-pub mod reading;
+mod saver;
 pub mod supplement;
 pub mod unread;
+
+pub use self::saver::{Owner, PATIENCE, Reading, Saver};
 
 /// Where the monitor keeps its state unless the command line names another folder.
 pub const DEFAULT_FOLDER: &str = "/var/lib/heartprobe";

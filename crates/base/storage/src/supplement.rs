@@ -19,7 +19,10 @@ use std::{
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use heartprobe_os::simulation;
 
-use crate::{file, unread};
+use crate::{
+    file::{self, SavedFile, StateFile},
+    unread,
+};
 
 /// Follows a complete content.
 const END: &[u8] = b"\0the end";
@@ -29,8 +32,8 @@ const END: &[u8] = b"\0the end";
 pub struct Supplement {
     /// The file names, without their endings `.0` and `.1`.
     pub name: &'static str,
-    /// The maximum size of the uncompressed content, in bytes.
-    pub most_bytes: u64,
+    /// Its base, which also limits its size.
+    pub base: &'static SavedFile,
 }
 
 /// Writes the supplement of one version of its base.
@@ -48,21 +51,11 @@ impl Supplement {
         [0, 1].map(|number| folder.join(format!("{}.{number}", self.name)))
     }
 
-    /// Returns the newest intact content for this version of the base. It blocks, so call it within
-    /// a [`Reading`](crate::reading::Reading). That of the base also protects the supplement, which
-    /// is written only after a new base.
+    /// Returns the newest intact content for this version of the base.
     pub fn read(&self, folder: &Path, base: u64) -> Option<Vec<u8>> {
+        let state = StateFile { loss: "their latest changes may be lost", ..self.base.state() };
         let open = |path: PathBuf| {
-            let content = fs::read(&path).inspect_err(|error| {
-                if error.kind() != io::ErrorKind::NotFound {
-                    let _ = unread::set_aside(&path);
-                    tracing::warn!(
-                        "cannot read {}: {error}; the latest state of the previous run may be lost",
-                        path.display()
-                    );
-                }
-            });
-            let mut file = GzDecoder::new(io::Cursor::new(content.ok()?));
+            let mut file = GzDecoder::new(io::Cursor::new(state.read(&path)?));
             let mut header = [[0; 8]; 2];
             file.read_exact(header.as_flattened_mut()).ok()?;
             let [version, count] = header.map(u64::from_le_bytes);
@@ -72,7 +65,7 @@ impl Supplement {
         files.sort_by_key(|&(count, _)| Reverse(count));
         files.into_iter().find_map(|(_, file)| {
             let mut content = Vec::new();
-            file.take(self.most_bytes).read_to_end(&mut content).ok()?;
+            file.take(self.base.most_bytes).read_to_end(&mut content).ok()?;
             content.truncate(content.strip_suffix(END)?.len());
             Some(content)
         })
@@ -96,7 +89,7 @@ impl SupplementWriter {
     /// Overwrites the older file with the output of `write`, and waits until the disk has it.
     ///
     /// # Errors
-    /// If the file cannot be written, or has not been read yet. The other file stays valid.
+    /// If the file cannot be written. The other file stays valid.
     pub fn write(&mut self, write: &dyn Fn(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
         let path = &self.paths[(self.count % 2) as usize];
         unread::check(path)?;
@@ -134,7 +127,9 @@ impl SupplementWriter {
 mod tests {
     use super::*;
 
-    const NOTES: Supplement = Supplement { name: "notes", most_bytes: 100 };
+    const BASE: SavedFile =
+        SavedFile { name: "base", content: "notes", loss: "", format: 1, most_bytes: 100 };
+    const NOTES: Supplement = Supplement { name: "notes", base: &BASE };
 
     fn write(writer: &mut SupplementWriter, text: &str) -> io::Result<()> {
         writer.write(&|file| file.write_all(text.as_bytes()))
@@ -216,17 +211,5 @@ mod tests {
             assert!(full.is_err());
         }
         assert_eq!(read(storage.path(), 7).unwrap(), "good");
-    }
-
-    #[test]
-    fn unread_file_is_not_overwritten() {
-        let storage = tempfile::tempdir().unwrap();
-        let folder = storage.path();
-        let [path, _] = NOTES.paths(storage.path());
-        write(&mut NOTES.writer(folder, 7), "last run").unwrap();
-        unread::protect(&path);
-        write(&mut NOTES.writer(folder, 8), "this run").unwrap_err();
-        NOTES.remove(folder);
-        assert_eq!(read(folder, 7).unwrap(), "last run");
     }
 }

@@ -1,79 +1,59 @@
-//! Protects the files of the last run that this run has not read. The writers in
-//! [`file`](crate::file) ask here first, so that no caller can forget to.
+//! Keeps the files of the last run that this run cannot use. The writers in [`file`](crate::file)
+//! ask here first, so that no caller can forget to.
 
 use std::{
-    collections::BTreeMap,
+    collections::BTreeSet,
     io,
     path::{Path, PathBuf},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::Mutex,
 };
 
 use heartprobe_os::files;
 
-/// The protected files and folders.
-static UNREAD: Mutex<BTreeMap<PathBuf, Reason>> = Mutex::new(BTreeMap::new());
+use crate::faults::lock;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Reason {
-    /// The read has not ended, or its result has not been taken in.
-    Late,
-    /// The read has failed, and the file could not be set aside either.
-    Failed,
-}
+/// The unusable files that could not be renamed.
+static IN_THE_WAY: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
-fn unread() -> MutexGuard<'static, BTreeMap<PathBuf, Reason>> {
-    UNREAD.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Refuses all writes to a file, or into a folder, until [`release`].
-pub(crate) fn protect(path: &Path) {
-    unread().entry(path.to_owned()).or_insert(Reason::Late);
-}
-
-pub(crate) fn release(path: &Path) {
-    let mut unread = unread();
-    if unread.get(path) == Some(&Reason::Late) {
-        unread.remove(path);
-    }
-}
-
-/// Returns a file or folder below `folder` whose read is late.
-pub fn late_in(folder: &Path) -> Option<PathBuf> {
-    let unread = unread();
-    let late = unread.iter().filter(|(_, reason)| **reason == Reason::Late);
-    late.map(|(path, _)| path).find(|path| path.starts_with(folder)).cloned()
-}
-
-/// Renames a file that cannot be used, and returns its new name.
-///
-/// # Errors
-/// If the file cannot be renamed. It is then set aside before it is next written.
+/// Renames a file that cannot be used. If that fails, it is renamed before it is next written.
 pub fn set_aside(file: &Path) -> io::Result<PathBuf> {
     files::set_aside(file).inspect_err(|_| {
-        unread().insert(file.to_owned(), Reason::Failed);
+        lock(&IN_THE_WAY).insert(file.to_owned());
     })
 }
 
 /// Checks that writing or removing a file destroys nothing that was never read.
-///
-/// # Errors
-/// If the file is still being read, or is unusable and still cannot be set aside.
 pub fn check(file: &Path) -> io::Result<()> {
-    let reason = {
-        let unread = unread();
-        file.ancestors().find_map(|path| unread.get(path).copied())
-    };
-    match reason {
-        None => Ok(()),
-        Some(Reason::Late) => {
-            Err(io::Error::other("the disk has not yet returned what the last run saved there"))
-        }
-        Some(Reason::Failed) => match files::set_aside(file) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => {
-                unread().remove(file);
-                Ok(())
-            }
-        },
+    if !lock(&IN_THE_WAY).contains(file) {
+        return Ok(());
     }
+    match files::set_aside(file) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => {
+            lock(&IN_THE_WAY).remove(file);
+            Ok(())
+        }
+    }
+}
+
+#[test]
+fn unreadable_file_is_set_aside_before_it_is_replaced() {
+    use std::fs;
+
+    use crate::file::replace;
+
+    let storage = tempfile::tempdir().unwrap();
+    let folder = storage.path().join("here");
+    let away = storage.path().join("away");
+    let file = folder.join("jobs.json");
+    replace(&file, b"old").unwrap();
+    // The volume is gone for a moment.
+    fs::rename(&folder, &away).unwrap();
+    set_aside(&file).unwrap_err();
+    fs::rename(&away, &folder).unwrap();
+    for _ in 0..2 {
+        replace(&file, b"new").unwrap();
+    }
+    assert_eq!(fs::read(folder.join("jobs.unusable")).unwrap(), b"old");
+    assert_eq!(fs::read_dir(folder).unwrap().count(), 2);
 }

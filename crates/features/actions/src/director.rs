@@ -133,19 +133,16 @@ pub struct Director {
 
 impl Director {
     /// Creates a director without rules. `notices` lead to the one who calls [`Director::run`].
-    ///
-    /// # Errors
-    /// If no thread can be started.
     pub fn new(
         options: ActionOptions,
         runtime: Handle,
         notices: mpsc::Sender<FinishedDelivery>,
-    ) -> std::io::Result<Self> {
+    ) -> Self {
         let boards = &options.live.extensions;
         let observations = [(); 2].map(|()| Observation::new(boards.board(), boards.board()));
-        Ok(Self {
+        Self {
             metrics: Arc::new(ActionMetrics::new(&options.metrics)),
-            storage: ActionStorage::open(&options.folder, options.live.maintenance.clone())?,
+            storage: ActionStorage::open(&options.folder, options.live.maintenance.clone()),
             events: options.live.whole_events().subscribe(),
             shared_orders: options.live.extensions.board(),
             options,
@@ -167,7 +164,7 @@ impl Director {
             is_held: false,
             last_poll: (0, Moment(0)),
             saved: Moment(0),
-        })
+        }
     }
 
     /// Follows `rules`, and then those from the `inbox`, until that closes.

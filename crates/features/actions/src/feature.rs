@@ -15,6 +15,7 @@ use heartprobe_os::{
     supervisor::{self, Duty},
     threads,
 };
+use heartprobe_storage::Saver;
 use heartprobe_web::Routes;
 use tokio::runtime::Handle;
 
@@ -32,6 +33,8 @@ const END_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The feature.
 #[derive(Default)]
 pub struct Actions {
+    /// Saves whether actions are held.
+    hold: Option<Arc<Saver>>,
     director: Option<Worker<ActionRules>>,
     metrics: Option<Arc<MonitorMetrics>>,
     faults: Arc<Faults>,
@@ -55,7 +58,9 @@ impl Feature for Actions {
         let mut router = health::router(live.clone());
         // Without a storage folder nothing is carried out.
         if let Some(folder) = storage {
-            router = router.merge(control::router(folder.clone(), live.maintenance.clone()));
+            let hold = Arc::new(storage::keep_hold(&folder, live.maintenance.clone()));
+            router = router.merge(control::router(live.maintenance.clone(), hold.clone()));
+            self.hold = Some(hold);
             let receipts =
                 Arc::new(Receipts::new(live.extensions.board(), live.maintenance.clone()));
             live.extensions.add(receipts.clone());
@@ -111,8 +116,5 @@ fn direct(options: ActionOptions, runtime: Handle, inbox: &mpsc::Receiver<Action
         return;
     };
     let (sender, notices) = mpsc::channel();
-    match Director::new(options, runtime, sender) {
-        Ok(director) => director.run(&rules, inbox, &notices),
-        Err(error) => tracing::error!("no action is carried out: {error}"),
-    }
+    Director::new(options, runtime, sender).run(&rules, inbox, &notices);
 }

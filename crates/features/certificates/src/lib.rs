@@ -26,13 +26,12 @@ use heartprobe_live::{
     exposition::text::Text, extension::Extension, incidents::IncidentBoard, snapshot::Live,
 };
 use heartprobe_os::clock;
-use heartprobe_storage::reading::Reading;
+use heartprobe_storage::Reading;
 use heartprobe_web::{Routes, page::View};
 use serde_json::{Map, Value};
 
 use self::{
-    board::CertificateBoard, inventory::ServedCertificate, settings::Urgency, storage::Saver,
-    watcher::Watcher,
+    board::CertificateBoard, settings::Urgency, storage::CertificateFile, watcher::Watcher,
 };
 
 const VIEW: View = View {
@@ -46,7 +45,7 @@ const VIEW: View = View {
 #[derive(Default)]
 pub struct Certificates {
     board: Arc<CertificateBoard>,
-    saved: Reading<Vec<ServedCertificate>>,
+    saved: Option<Reading<CertificateFile>>,
     watcher: Option<Worker>,
 }
 
@@ -61,8 +60,7 @@ impl Feature for Certificates {
         folder: &'a Path,
     ) -> LocalBoxFuture<'a, anyhow::Result<()>> {
         Box::pin(async move {
-            self.saved = storage::read(folder).await;
-            self.saved.poll(|list| self.board.list.store(list.into()));
+            self.saved = Some(storage::read(folder).await);
             Ok(())
         })
     }
@@ -79,10 +77,7 @@ impl Feature for Certificates {
         monitor: &MonitorHandle,
         _config: &FeatureConfig,
     ) -> anyhow::Result<Routes> {
-        let saver =
-            monitor.storage.clone().map(|folder| Saver::new(folder, self.board.list.load_full()));
-        let late = std::mem::take(&mut self.saved);
-        let watcher = Watcher::new(monitor.live.clone(), self.board.clone(), saver, late);
+        let watcher = Watcher::new(monitor.live.clone(), self.board.clone(), self.saved.take());
         self.watcher = Some(Worker::start("certificates", Duration::ZERO, move |stopped| {
             watcher.run(&stopped);
         })?);

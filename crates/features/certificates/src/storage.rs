@@ -1,33 +1,19 @@
 //! Saves the list of certificates. Without it a restart would end their incidents, and the next handshakes would open new ones.
 
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::{io, path::Path, sync::Arc, time::Duration};
 
-use heartprobe_os::threads;
-use heartprobe_storage::{
-    failure_log::{FailureLog, Messages},
-    file::SavedFile,
-    reading::Reading,
-};
+use heartprobe_storage::{Owner, Reading, Saver, file::SavedFile};
 use heartprobe_verdicts::connection::Certificate;
 use serde::{Deserialize, Serialize};
 
-use crate::inventory::ServedCertificate;
+use crate::{board::CertificateBoard, inventory::ServedCertificate};
 
 const FILE: SavedFile = SavedFile {
     name: "certificates.json.gz",
     content: "certificates",
-    loss: "their incidents end, and open again",
+    loss: "their incidents are closed, and open again",
     format: 1,
     most_bytes: 512 << 20,
-};
-
-const MESSAGES: Messages = Messages {
-    failure: "cannot save the certificates in",
-    advice: "a restart would repeat their alerts. Free some space, or choose another folder with --storage.path",
-    recovery: "the certificates are saved again",
 };
 
 #[derive(Serialize, Deserialize)]
@@ -38,10 +24,8 @@ struct Content {
 }
 
 /// Reads the list of the last run.
-pub async fn read(folder: &Path) -> Reading<Vec<ServedCertificate>> {
-    let paths = vec![folder.join(FILE.name)];
-    let folder = folder.to_owned();
-    Reading::start(paths, move || read_list(&folder)).await
+pub async fn read(folder: &Path) -> Reading<CertificateFile> {
+    Saver::open(FILE.state(), folder, read_list).wait().await
 }
 
 fn read_list(folder: &Path) -> Vec<ServedCertificate> {
@@ -56,40 +40,39 @@ fn read_list(folder: &Path) -> Vec<ServedCertificate> {
     served.collect()
 }
 
-/// Writes on other threads, so that a disk that hangs delays no warning.
-pub struct Saver {
-    folder: PathBuf,
-    /// The thread that writes holds a second reference.
-    log: Arc<FailureLog>,
-    last: Arc<Vec<ServedCertificate>>,
+/// Saves the list of a board.
+pub struct CertificateFile {
+    board: Arc<CertificateBoard>,
+    on_disk: Arc<Vec<ServedCertificate>>,
 }
 
-impl Saver {
-    /// Creates it for a folder that has the `last` list.
-    pub fn new(folder: PathBuf, last: Arc<Vec<ServedCertificate>>) -> Self {
-        Self { folder, log: FailureLog::new(&MESSAGES).into(), last }
+impl CertificateFile {
+    /// Creates it for a file that has this list.
+    pub const fn new(board: Arc<CertificateBoard>, on_disk: Arc<Vec<ServedCertificate>>) -> Self {
+        Self { board, on_disk }
     }
+}
 
-    /// Starts to write the list, unless the disk has it or is busy with an earlier one.
-    pub fn save(&mut self, list: Arc<Vec<ServedCertificate>>) {
-        let is_saved = list.iter().map(saved_part).eq(self.last.iter().map(saved_part));
-        if is_saved && !self.log.is_failing() || Arc::strong_count(&self.log) > 1 {
-            return;
-        }
-        let folder = self.folder.clone();
-        let log = self.log.clone();
-        let owned_list = list.clone();
-        let started = threads::start(move || {
-            let certificates = owned_list
+impl Owner for CertificateFile {
+    type Stored = Vec<ServedCertificate>;
+
+    fn save(&mut self, folder: &Path, _is_last: bool) -> io::Result<()> {
+        let list = self.board.list.load_full();
+        if !list.iter().map(saved_part).eq(self.on_disk.iter().map(saved_part)) {
+            let certificates = list
                 .iter()
                 .map(saved_part)
                 .map(|(certificate, targets)| (certificate.clone(), targets.to_vec()));
             let content = Content { format: FILE.format, certificates: certificates.collect() };
-            log.record(&folder.join(FILE.name), &FILE.replace_json(&folder, &content));
-        });
-        if started.is_ok() {
-            self.last = list;
+            FILE.replace_json(folder, &content)?;
+            self.on_disk = list;
         }
+        Ok(())
+    }
+
+    /// The watcher wakes the saver after each of its rounds.
+    fn pause(&self, _took: Duration) -> Duration {
+        Duration::MAX
     }
 }
 

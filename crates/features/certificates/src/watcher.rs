@@ -9,14 +9,14 @@ use std::{
 use heartprobe_fleet::{Class, Fleet};
 use heartprobe_live::snapshot::Live;
 use heartprobe_os::{clock, supervisor, threads};
-use heartprobe_storage::reading::Reading;
+use heartprobe_storage::{Reading, Saver};
 use heartprobe_verdicts::{connection::ChainOwner, verdict::State};
 use probe_common::index::TargetIndex;
 
 use crate::{
     board::CertificateBoard,
-    inventory::{Intervals, Inventory, ServedCertificate, Sightings, chain_key},
-    storage::Saver,
+    inventory::{Intervals, Inventory, Sightings, chain_key},
+    storage::CertificateFile,
 };
 
 /// The time between two rounds.
@@ -36,8 +36,8 @@ pub struct Watcher {
     live: Arc<Live>,
     board: Arc<CertificateBoard>,
     saver: Option<Saver>,
-    /// The list of the last run, if the disk was slow at the start.
-    late: Reading<Vec<ServedCertificate>>,
+    /// The list of the last run, until the disk has returned it.
+    reading: Option<Reading<CertificateFile>>,
     inventory: Inventory,
     /// The fleet from which the next two fields are derived.
     fleet: Arc<Fleet>,
@@ -51,19 +51,20 @@ impl Watcher {
     pub fn new(
         live: Arc<Live>,
         board: Arc<CertificateBoard>,
-        saver: Option<Saver>,
-        late: Reading<Vec<ServedCertificate>>,
+        reading: Option<Reading<CertificateFile>>,
     ) -> Self {
-        Self {
-            inventory: Inventory::restore(&board.list.load(), clock::monotonic()),
+        let mut watcher = Self {
+            inventory: Inventory::default(),
             live,
             board,
-            saver,
-            late,
+            saver: None,
+            reading,
             fleet: Arc::default(),
             own: Vec::new(),
             all: Intervals::new(),
-        }
+        };
+        watcher.restore();
+        watcher
     }
 
     pub fn run(mut self, stopped: &mpsc::Receiver<Infallible>) {
@@ -71,21 +72,25 @@ impl Watcher {
         let mut pause = INTERVAL;
         while supervisor::receive(stopped, pause) == Err(mpsc::RecvTimeoutError::Timeout) {
             let began = Instant::now();
-            self.restore_late();
+            self.restore();
             self.follow_fleet();
             self.collect();
             pause = (began.elapsed() * PAUSE).clamp(INTERVAL, 10 * INTERVAL);
         }
     }
 
-    fn restore_late(&mut self) {
-        self.late.poll(|list| {
-            let now = clock::monotonic();
-            self.inventory.add_earlier(Inventory::restore(&list, now));
-            self.board.list.store(self.inventory.list(now).into());
-            // The list may have targets that the fleet no longer has.
-            self.fleet = Arc::default();
-        });
+    /// Takes in the list of the last run once it is read, and starts to save.
+    fn restore(&mut self) {
+        let Some(list) = self.reading.as_mut().and_then(Reading::take) else {
+            return;
+        };
+        let now = clock::monotonic();
+        self.inventory.add_earlier(Inventory::restore(&list, now));
+        self.board.list.store(self.inventory.list(now).into());
+        // The list may have targets that the fleet no longer has.
+        self.fleet = Arc::default();
+        let file = CertificateFile::new(self.board.clone(), list.into());
+        self.saver = self.reading.take().map(|reading| reading.keep(file));
     }
 
     fn follow_fleet(&mut self) {
@@ -127,10 +132,9 @@ impl Watcher {
         }
         let now = clock::monotonic();
         self.inventory.update(&self.all, &self.board.sightings(now), now);
-        let list = Arc::new(self.inventory.list(now));
-        self.board.list.store(list.clone());
-        if let Some(saver) = self.saver.as_mut().filter(|_| !self.late.is_pending()) {
-            saver.save(list);
+        self.board.list.store(self.inventory.list(now).into());
+        if let Some(saver) = &self.saver {
+            saver.wake();
         }
     }
 }

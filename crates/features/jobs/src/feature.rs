@@ -23,14 +23,18 @@ use heartprobe_os::{
     supervisor::{self, Duty},
 };
 use heartprobe_rows::key_id::KeyId;
-use heartprobe_storage::reading::Reading;
+use heartprobe_storage::{Reading, Saver};
 use heartprobe_web::{Routes, page::View};
 use serde_json::{Map, Value, json};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 
 use crate::{
-    api, board::SavedJobs, config, findings, listener::BeatListener, maintenance::JobSelector,
-    roster::Roster, series, storage,
+    api, config, findings,
+    listener::BeatListener,
+    maintenance::JobSelector,
+    roster::Roster,
+    series,
+    storage::{self, KeptJobs},
 };
 
 const VIEW: View = View {
@@ -75,8 +79,8 @@ impl BeatFlags {
 #[derive(Default)]
 pub struct Jobs {
     roster: Arc<Roster>,
-    folder: Option<PathBuf>,
-    saved: Reading<Option<SavedJobs>>,
+    reading: Option<Reading<KeptJobs>>,
+    saver: Option<Arc<Saver>>,
     listener: Option<(TcpListener, CurrentAccess)>,
     config: Option<watch::Sender<FeatureConfig>>,
     tasks: JoinSet<()>,
@@ -98,8 +102,7 @@ impl Feature for Jobs {
     ) -> LocalBoxFuture<'a, anyhow::Result<()>> {
         Box::pin(async move {
             self.listener = BeatFlags::from_arg_matches(flags)?.bind().await?;
-            self.saved = storage::read(folder).await;
-            self.folder = Some(folder.to_owned());
+            self.reading = Some(storage::read(folder).await);
             Ok(())
         })
     }
@@ -109,7 +112,10 @@ impl Feature for Jobs {
         let board = &self.roster.board;
         let now = clock::unix_millis();
         self.roster.configure(config.settings.get(), Vec::new(), now);
-        self.saved.poll(|saved| self.roster.restore(saved, now));
+        if let Some(reading) = self.reading.take() {
+            let saver = self.saver.insert(reading.keep(KeptJobs::new(self.roster.clone())).into());
+            board.saves.saver.get_or_init(|| Arc::downgrade(saver));
+        }
         live.extensions.add(self.roster.clone());
         // No other feature receives beats.
         let _ = live.observed.beat_receiver.set(board.clone());
@@ -120,15 +126,6 @@ impl Feature for Jobs {
         let board = &self.roster.board;
         let follow = self.roster.clone().follow(monitor.live.clone());
         self.tasks.spawn(supervisor::periodic("jobs", Duty::Vital, follow));
-        if let Some(folder) = self.folder.clone() {
-            let roster = self.roster.clone();
-            let late = std::mem::take(&mut self.saved);
-            let keep = async move {
-                late.finish(|saved| roster.restore(saved, clock::unix_millis())).await;
-                storage::keep(roster.board.clone(), folder).await;
-            };
-            self.tasks.spawn(supervisor::task("job-storage", Duty::Auxiliary, keep));
-        }
         if let Some((socket, access)) = self.listener.take() {
             let config = self.config.insert(watch::Sender::new(config.clone())).subscribe();
             let listener = BeatListener::new(monitor.live.clone(), config, monitor.members.clone());
@@ -149,8 +146,8 @@ impl Feature for Jobs {
     fn stop(&mut self) -> LocalBoxFuture<'_, ()> {
         self.tasks.abort_all();
         Box::pin(async {
-            if let Some(folder) = self.folder.take() {
-                storage::save_last(self.roster.board.clone(), folder).await;
+            if let Some(saver) = &self.saver {
+                saver.close().await;
             }
         })
     }

@@ -161,13 +161,13 @@ impl BeatListener {
                 let output = read_tail(body, BODY_TIMEOUT).await;
                 version = jobs.receive_output(subject, run, &output).unwrap_or(version);
             }
-            return match timeout(SAVE_TIMEOUT, jobs.saves.save(version)).await {
-                Ok(true) => OK,
-                _ => (
-                    StatusCode::SERVICE_UNAVAILABLE,
-                    "not saved: the monitor has the report, but would forget it in a restart; check its disk",
-                ),
-            };
+            if jobs.saves.save(version, SAVE_TIMEOUT).await {
+                return OK;
+            }
+            return (
+                StatusCode::SERVICE_UNAVAILABLE,
+                "not saved: the monitor has the report, but would forget it in a restart; check its disk",
+            );
         }
         // A service has no runs.
         if outcome.is_none() {

@@ -12,10 +12,10 @@
 
 use std::{
     collections::BTreeMap,
-    fs::{self, File},
+    fs,
     io::{self, Write as _},
-    path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    path::Path,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -23,25 +23,22 @@ use flate2::{Compression, write::GzEncoder};
 
 use heartprobe_os::clock;
 use heartprobe_storage::{
-    disk,
-    failure_log::{FailureLog, Messages},
+    Owner, Reading, Saver,
     file::{self, ReadError, SavedFile},
-    reading::Reading,
     supplement::{Supplement, SupplementWriter},
-    unread,
 };
 use serde::{Deserialize, Serialize};
-use tokio::time::timeout;
 
 use crate::{
     JobRecord, ListeningCoverage,
     board::{JobBoard, REFRESH_INTERVAL, SavedJobs, SeenRecords},
     compat,
+    roster::Roster,
 };
 
 const ALL: SavedFile = SavedFile {
     name: "jobs.json.gz",
-    content: "jobs",
+    content: "runs of jobs",
     loss: "all jobs are pending until their next run is due",
     format: 1,
     most_bytes: 256 << 20,
@@ -55,14 +52,7 @@ const RECENT: SavedFile = SavedFile {
 };
 
 /// A [`ListeningCoverage`] as JSON.
-const COVERAGE: Supplement = Supplement { name: "jobs-listened", most_bytes: 1 << 20 };
-
-const MESSAGES: Messages = Messages {
-    failure: "cannot save the runs of jobs in",
-    advice: "their senders get an error, and a restart would forget their results. Free some space, or choose another folder \
-             with --storage.path",
-    recovery: "the runs of jobs are saved again",
-};
+const COVERAGE: Supplement = Supplement { name: "jobs-listened", base: &ALL };
 
 /// The least size of [`RECENT`], bytes.
 const RESERVE: u64 = 128 << 10;
@@ -98,10 +88,8 @@ fn parse(content: &[u8]) -> Result<Content<JobRecord>, ReadError> {
     ALL.parse_json(content, |content: &Content<JobRecord>| content.format)
 }
 
-pub(super) async fn read(folder: &Path) -> Reading<Option<SavedJobs>> {
-    let paths = [ALL.name, RECENT.name].map(|name| folder.join(name));
-    let folder = folder.to_owned();
-    Reading::start(paths.into(), move || read_files(&folder)).await
+pub(super) async fn read(folder: &Path) -> Reading<KeptJobs> {
+    Saver::open(ALL.state(), folder, read_files).wait().await
 }
 
 fn read_files(folder: &Path) -> Option<SavedJobs> {
@@ -110,7 +98,7 @@ fn read_files(folder: &Path) -> Option<SavedJobs> {
         RECENT.read(folder, |content| (!content.is_empty()).then(|| parse(&content)).transpose());
     let mut all = all?;
     let is_valid = compat::clears_recent_runs(all.boot_id.as_deref());
-    if let Some(mut recent) = recent.flatten().filter(|_| is_valid) {
+    if is_valid && let Some(mut recent) = recent.flatten() {
         all.records.append(&mut recent.records);
         all = Content { records: all.records, ..recent };
     }
@@ -126,7 +114,6 @@ fn read_files(folder: &Path) -> Option<SavedJobs> {
 
 /// The files.
 struct JobFiles {
-    folder: PathBuf,
     boot_id: String,
     seen: SeenRecords,
     /// The records that have changed since this run last wrote [`ALL`].
@@ -138,9 +125,8 @@ struct JobFiles {
 }
 
 impl JobFiles {
-    fn new(folder: &Path) -> Self {
+    fn new() -> Self {
         Self {
-            folder: folder.to_owned(),
             boot_id: boot_id(),
             seen: SeenRecords::default(),
             changed: BTreeMap::new(),
@@ -149,8 +135,8 @@ impl JobFiles {
         }
     }
 
-    fn save(&mut self, board: &JobBoard, is_final: bool) -> io::Result<()> {
-        let exists = self.folder.join(ALL.name).exists();
+    fn save(&mut self, folder: &Path, board: &JobBoard, is_final: bool) -> io::Result<()> {
+        let exists = folder.join(ALL.name).exists();
         if board.is_empty() && !exists {
             return Ok(());
         }
@@ -167,10 +153,10 @@ impl JobFiles {
         }
         self.saved = None;
         let written = clock::realtime();
-        self.save_records(board, exists, is_final, written)?;
-        self.saved = Some((version, COVERAGE.writer(&self.folder, written)));
+        self.save_records(folder, board, exists, is_final, written)?;
+        self.saved = Some((version, COVERAGE.writer(folder, written)));
         if is_final {
-            COVERAGE.remove(&self.folder);
+            COVERAGE.remove(folder);
         }
         Ok(())
     }
@@ -178,6 +164,7 @@ impl JobFiles {
     /// Writes all records, or those that have changed. `exists` tells whether [`ALL`] does.
     fn save_records(
         &mut self,
+        folder: &Path,
         board: &JobBoard,
         exists: bool,
         is_final: bool,
@@ -188,25 +175,25 @@ impl JobFiles {
         if is_final || !exists || board.count() <= FEW || self.changed.len() > FEW {
             let jobs = board.save();
             let all = self.encode(jobs.coverage, &jobs.records, is_final, written)?;
-            result = ALL.replace(&self.folder, &|file| file.write_all(&all));
+            result = ALL.replace(folder, &|file| file.write_all(&all));
             if result.is_ok() {
                 self.changed.clear();
                 if !self.is_recent_empty {
-                    self.write_recent(&[])?;
+                    write_recent(folder, &[])?;
                     self.is_recent_empty = true;
                 }
-                // Without this, a power failure could undo the renaming.
-                return File::open(&self.folder)?.sync_all();
+                // Senders by UDP are answered from the version, without asking the saver.
+                return file::sync_folder(folder);
             }
             if !exists {
                 return result;
             }
         }
         let recent = self.encode(board.current_coverage(), &self.changed, is_final, written)?;
-        let recent = self.write_recent(&recent);
+        let recent = write_recent(folder, &recent);
         self.is_recent_empty = false;
         recent.map_err(|error| result.err().unwrap_or(error))?;
-        File::open(&self.folder)?.sync_all()
+        file::sync_folder(folder)
     }
 
     fn encode(
@@ -226,57 +213,53 @@ impl JobFiles {
             records: records.collect(),
         })
     }
+}
 
-    fn write_recent(&self, content: &[u8]) -> io::Result<()> {
-        let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
-        packed.write_all(content)?;
-        let packed = packed.finish()?;
-        let path = self.folder.join(RECENT.name);
-        // The file may be overwritten in place, which bypasses the check of `replace`.
-        unread::check(&path)?;
-        file::replace_padded(&path, &packed, RESERVE).or_else(|error| {
-            let file = File::options().write(true).open(&path).ok();
-            let fits =
-                |file: &File| file.metadata().is_ok_and(|about| about.len() >= packed.len() as u64);
-            // The reader ignores what a longer content has left at the end.
-            let mut file = file.filter(fits).ok_or(error)?;
-            file.write_all(&packed)?;
-            file.sync_all()
-        })
+fn write_recent(folder: &Path, content: &[u8]) -> io::Result<()> {
+    let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
+    packed.write_all(content)?;
+    file::replace_padded(&folder.join(RECENT.name), &packed.finish()?, RESERVE)
+}
+
+/// Saves every change at once. Reports that arrive during a save share the next one.
+pub(super) struct KeptJobs {
+    roster: Arc<Roster>,
+    files: JobFiles,
+    saved: Option<Instant>,
+}
+
+impl KeptJobs {
+    pub(super) fn new(roster: Arc<Roster>) -> Self {
+        Self { roster, files: JobFiles::new(), saved: None }
     }
 }
 
-/// Saves every change at once, until it is dropped. Reports that arrive during a save share the next one.
-pub(super) async fn keep(board: Arc<JobBoard>, folder: PathBuf) {
-    let files = Arc::new(Mutex::new(JobFiles::new(&folder)));
-    let mut tried = Instant::now();
-    let failures = FailureLog::new(&MESSAGES);
-    loop {
-        let pause = if board.is_empty() { IDLE_INTERVAL } else { POLL_INTERVAL };
-        let _ = timeout(pause, board.saves.until_wanted()).await;
+impl Owner for KeptJobs {
+    type Stored = Option<SavedJobs>;
+
+    const IS_URGENT: bool = true;
+
+    fn restore(&mut self, stored: Option<SavedJobs>) {
+        self.roster.restore(stored, clock::unix_millis());
+    }
+
+    fn save(&mut self, folder: &Path, is_last: bool) -> io::Result<()> {
+        let board = &self.roster.board;
         let version = board.version();
-        if board.saves.result(version).is_some()
-            && (board.is_empty() || tried.elapsed() < REFRESH_INTERVAL)
-        {
-            continue;
+        let is_fresh = |saved: Instant| board.is_empty() || saved.elapsed() < REFRESH_INTERVAL;
+        if !is_last && board.saves.result(version).is_some() && self.saved.is_some_and(is_fresh) {
+            return Ok(());
         }
-        tried = Instant::now();
-        let owned_board = board.clone();
-        let files = files.clone();
-        let write = move || {
-            let mut files = files.lock().unwrap_or_else(PoisonError::into_inner);
-            files.save(&owned_board, false)
-        };
-        let written = disk::in_background(Box::new(write)).await;
+        let began = Instant::now();
+        let written = self.files.save(folder, board, is_last);
         board.saves.finish(version, written.is_ok());
-        failures.record(&folder, &written);
+        self.saved = written.is_ok().then_some(began);
+        written
     }
-}
 
-/// Saves everything when the monitor stops.
-pub(super) async fn save_last(board: Arc<JobBoard>, folder: PathBuf) {
-    // An earlier save has logged the failure.
-    let _ = disk::with_timeout(move || JobFiles::new(&folder).save(&board, true)).await;
+    fn pause(&self, _took: Duration) -> Duration {
+        if self.roster.board.is_empty() { IDLE_INTERVAL } else { POLL_INTERVAL }
+    }
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ use std::{
 use heartprobe_feature::worker::Worker;
 use heartprobe_live::snapshot::Live;
 use heartprobe_os::{clock, supervisor, threads};
-use heartprobe_storage::failure_log::{FailureLog, Messages};
+use heartprobe_storage::faults::WriteStatus;
 
 use self::sampler::Sampler;
 use crate::{
@@ -39,11 +39,8 @@ const MIN_SAMPLED: Duration = Duration::from_secs(15);
 /// How long the end of the monitor waits for the last minute to be written.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-const MESSAGES: Messages = Messages {
-    failure: "cannot record delay and loss in",
-    advice: "the graphs have a gap until that is fixed",
-    recovery: "recording delay and loss again",
-};
+/// What the folder holds, for messages.
+const CONTENT: &str = "delay history";
 
 /// Starts recording into at most `most_bytes` of `folder`. The thread writes its last minute when the worker is dropped.
 pub fn start(live: Arc<Live>, folder: PathBuf, most_bytes: u64) -> io::Result<Worker> {
@@ -53,8 +50,7 @@ pub fn start(live: Arc<Live>, folder: PathBuf, most_bytes: u64) -> io::Result<Wo
         live,
         sampler: Sampler::new(board, (most_bytes / SERIES_SIZE) as usize),
         store: Store::new(folder.clone(), most_bytes),
-        folder,
-        failures: FailureLog::new(&MESSAGES),
+        status: WriteStatus::new(folder, CONTENT),
     };
     Worker::start("latency", CLOSE_TIMEOUT, move |stopped| {
         threads::lower_priority();
@@ -66,8 +62,7 @@ struct Recording {
     live: Arc<Live>,
     sampler: Sampler,
     store: Store,
-    folder: PathBuf,
-    failures: FailureLog,
+    status: WriteStatus,
 }
 
 impl Recording {
@@ -113,6 +108,6 @@ impl Recording {
             self.store.keep_rtts(rtts);
         }
         note_damage(self.store.take_damaged());
-        self.failures.record(&self.folder, &written);
+        self.status.record(&written);
     }
 }

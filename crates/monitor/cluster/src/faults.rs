@@ -34,10 +34,10 @@ const MAX_CARRIED: usize = 48 << 10;
 pub enum FaultSource {
     /// Events cannot be recorded.
     History,
-    /// Verdicts cannot be saved.
-    SavedState,
-    /// The disk has not returned a file of the last run.
-    UnreadFile,
+    /// Some state cannot be saved.
+    UnsavedState,
+    /// Stored state is damaged or missing.
+    LostState,
     /// A discovery source is unreadable or invalid.
     Discovery,
     /// A group with discovery sources has no targets.
@@ -63,6 +63,8 @@ impl FaultSource {
     const fn allowance(self) -> Duration {
         match self {
             Self::Lists => Duration::from_mins(10),
+            // It will not pass, and the next run would not know of it.
+            Self::LostState => Duration::ZERO,
             // Finding it and opening its incident take the rest of the minute.
             Self::Overload => Duration::from_secs(45),
             _ => UNWATCHED_AFTER,
@@ -72,7 +74,7 @@ impl FaultSource {
     /// Returns the cause in the scope of the incident.
     pub const fn cause(self) -> &'static str {
         match self {
-            Self::History | Self::SavedState | Self::UnreadFile => "storage",
+            Self::History | Self::UnsavedState | Self::LostState => "storage",
             Self::Discovery => "discovery",
             Self::EmptyGroup => "empty",
             Self::Lists => "lists",

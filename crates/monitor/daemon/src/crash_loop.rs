@@ -1,11 +1,19 @@
 //! Notices that the monitor keeps restarting. Each run may then end before it finds an outage, but
 //! would still feed the watchdog.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{
+    io,
+    path::Path,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use heartprobe_metrics::MonitorMetrics;
-use heartprobe_os::{clock, threads};
-use heartprobe_storage::file::{SavedFile, remove};
+use heartprobe_os::clock;
+use heartprobe_storage::{
+    Owner, Saver,
+    file::{self, SavedFile},
+};
 use serde::{Deserialize, Serialize};
 
 const FILE: SavedFile = SavedFile {
@@ -50,26 +58,56 @@ impl Starts {
     }
 }
 
-/// Records this start. In a crash loop, stops the watchdog until this run has lasted.
-pub async fn check(metrics: Arc<MonitorMetrics>, folder: &Path) {
-    let before =
-        FILE.read_in_time(folder, |json| FILE.parse_json(&json, |starts: &Starts| starts.format));
-    let starts = Starts::after(before.await, clock::unix_millis());
-    let file = folder.join(FILE.name);
-    let folder = folder.to_owned();
-    // The writers of events and verdicts report a failing disk.
-    tokio::spawn(threads::run(move || FILE.replace_json(&folder, &starts)));
-    if starts.is_crash_loop() {
-        tracing::warn!(
-            "the monitor keeps restarting, and may miss outages; the watchdog is not fed until a run lasts two minutes"
-        );
-        metrics.fitness.set_crash_loop(true);
+/// This run. Its file is removed once it has lasted.
+struct Run {
+    metrics: Arc<MonitorMetrics>,
+    began: Instant,
+    starts: Starts,
+}
+
+impl Owner for Run {
+    type Stored = Option<Starts>;
+
+    fn restore(&mut self, before: Option<Starts>) {
+        self.starts = Starts::after(before, self.starts.last);
+        if self.starts.is_crash_loop() && self.began.elapsed() < MIN_RUN {
+            tracing::warn!(
+                "the monitor keeps restarting, and may miss outages; the watchdog is not fed until a run lasts two minutes"
+            );
+            self.metrics.fitness.set_crash_loop(true);
+        }
     }
+
+    fn save(&mut self, folder: &Path, _is_last: bool) -> io::Result<()> {
+        if self.began.elapsed() < MIN_RUN {
+            FILE.replace_json(folder, &self.starts)
+        } else {
+            file::remove(&folder.join(FILE.name))
+        }
+    }
+
+    fn pause(&self, _took: Duration) -> Duration {
+        Duration::from_secs(5)
+    }
+}
+
+fn read(folder: &Path) -> Option<Starts> {
+    FILE.read(folder, |json| FILE.parse_json(&json, |starts: &Starts| starts.format))
+}
+
+/// Records this start. In a crash loop, stops the watchdog until this run has lasted.
+pub async fn check(metrics: Arc<MonitorMetrics>, folder: &Path) -> Saver {
+    let run = Run {
+        metrics: metrics.clone(),
+        began: Instant::now(),
+        starts: Starts::after(None, clock::unix_millis()),
+    };
+    let saver = Saver::open(FILE.state(), folder, read).wait().await.keep(run);
     tokio::spawn(async move {
         tokio::time::sleep(MIN_RUN).await;
         metrics.fitness.set_crash_loop(false);
-        let _ = threads::run(move || remove(&file)).await;
     });
+    saver
 }
 
 #[cfg(test)]
@@ -91,7 +129,7 @@ mod tests {
             FILE.replace_json(folder.path(), &starts).unwrap();
             let metrics = Arc::<MonitorMetrics>::default();
             metrics.fitness.set_tracking(true);
-            check(metrics.clone(), folder.path()).await;
+            check(metrics.clone(), folder.path()).await.close().await;
             assert_eq!(metrics.fitness.is_alerting(), is_alerting, "{seconds_ago:?}");
         }
     }

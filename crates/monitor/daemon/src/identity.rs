@@ -8,29 +8,16 @@ use std::{fs, io, path::Path, sync::Arc, time::Duration};
 
 use heartprobe_cluster::Membership;
 use heartprobe_live::identity::{ClusterIdentity, Identity};
-use heartprobe_os::{clock, files::remove_unfinished, threads};
+use heartprobe_os::clock;
 use heartprobe_storage::{
-    disk::DISK_TIMEOUT,
-    failure_log::{FailureLog, Messages},
-    file::replace,
-    unread::set_aside,
+    Saver,
+    file::{StateFile, replace},
 };
 use probe_common::siphash;
 use serde::{Deserialize, Serialize};
-use tokio::{
-    sync::oneshot,
-    time::{sleep, timeout},
-};
 
-const FILE: &str = "identity.json";
-
-const MESSAGES: Messages = Messages {
-    failure: "cannot save the cluster identity in",
-    advice: "trying again, until then a restart may change it",
-    recovery: "the cluster identity is saved again",
-};
-
-const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+const FILE: StateFile =
+    StateFile { name: "identity.json", content: "identity", loss: "taking a new cluster identity" };
 
 #[derive(Serialize, Deserialize)]
 struct Saved {
@@ -70,46 +57,39 @@ impl Owner {
     }
 }
 
-/// Restores the identity from `folder`, and saves every later change there.
-pub async fn keep(identity: Arc<ClusterIdentity>, membership: Option<&Membership>, folder: &Path) {
-    let (restored, is_restored) = oneshot::channel();
+/// Restores the identity from `folder`, and saves every later change there. With a slow disk, the
+/// monitor starts under its provisional identity.
+pub async fn keep(
+    identity: Arc<ClusterIdentity>,
+    membership: Option<&Membership>,
+    folder: &Path,
+) -> Saver {
     let owner = Owner::new(membership);
-    let file = folder.join(FILE).into();
-    tokio::spawn(follow(identity, owner, file, restored));
-    // With a slow disk the monitor starts under its provisional identity.
-    let _ = timeout(DISK_TIMEOUT, is_restored).await;
+    let reader = owner.clone();
+    let reading = Saver::open(FILE, folder, move |folder| read(&folder.join(FILE.name), &reader));
+    reading.wait().await.keep(KeptIdentity { identity, owner })
 }
 
-/// Drops `restored` as soon as the file is read.
-async fn follow(
+struct KeptIdentity {
     identity: Arc<ClusterIdentity>,
     owner: Owner,
-    file: Arc<Path>,
-    restored: oneshot::Sender<()>,
-) {
-    let path = file.clone();
-    let reader = owner.clone();
-    let saved = threads::run(move || read(&path, &reader)).await;
-    identity.merge(
-        saved
-            .ok()
-            .flatten()
-            .unwrap_or_else(|| Identity { created: clock::unix_millis(), ..identity.get() }),
-    );
-    let mut changes = identity.follow();
-    drop((identity, restored));
-    let failures = FailureLog::new(&MESSAGES);
-    loop {
-        let identity = *changes.borrow_and_update();
-        let owner = owner.clone();
-        let path = file.clone();
-        let written = threads::run(move || write(&path, &Saved { identity, owner }));
-        failures.record(&file, &written.await.flatten());
-        if failures.is_failing() {
-            sleep(RETRY_INTERVAL).await;
-        } else if changes.changed().await.is_err() {
-            return;
-        }
+}
+
+impl heartprobe_storage::Owner for KeptIdentity {
+    type Stored = Option<Identity>;
+
+    fn restore(&mut self, stored: Option<Identity>) {
+        let new = Identity { created: clock::unix_millis(), ..self.identity.get() };
+        self.identity.merge(stored.unwrap_or(new));
+    }
+
+    fn save(&mut self, folder: &Path, _is_last: bool) -> io::Result<()> {
+        let saved = Saved { identity: self.identity.get(), owner: self.owner.clone() };
+        write(&folder.join(FILE.name), &saved)
+    }
+
+    fn pause(&self, _took: Duration) -> Duration {
+        Duration::from_secs(1)
     }
 }
 
@@ -119,18 +99,13 @@ fn write(file: &Path, saved: &Saved) -> io::Result<()> {
 
 /// Returns the saved identity, if `owner` may use it. An unusable file is set aside.
 fn read(file: &Path, owner: &Owner) -> Option<Identity> {
-    remove_unfinished(file);
     let path = file.display();
-    match fs::read(file).and_then(|json| Ok(serde_json::from_slice::<Saved>(&json)?)) {
+    match serde_json::from_slice::<Saved>(&FILE.read(file)?) {
         Ok(saved) if owner.may_inherit_from(&saved.owner) => return Some(saved.identity),
         Ok(_) => {
             tracing::info!(%path, "{path} is from another machine or cluster; taking a new cluster identity");
         }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        Err(error) => {
-            let _ = set_aside(file);
-            tracing::warn!(%path, "cannot use {path}: {error}; taking a new cluster identity");
-        }
+        Err(error) => FILE.reject(file, &error),
     }
     None
 }
@@ -149,7 +124,7 @@ mod tests {
     #[test]
     fn clone_and_former_member_do_not_keep_the_identity() {
         let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join(FILE);
+        let file = folder.path().join(FILE.name);
         let is_kept = |owner, reader| {
             let identity = OLD;
             write(&file, &Saved { identity, owner }).unwrap();
@@ -165,22 +140,13 @@ mod tests {
     #[tokio::test]
     async fn new_and_adopted_identities_outlive_a_restart() {
         let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join(FILE);
-        let start = async || {
-            let identity = Arc::<ClusterIdentity>::default();
-            let (restored, is_restored) = oneshot::channel();
-            let owner = owner(None, "");
-            let file = file.clone().into();
-            let task = tokio::spawn(follow(identity.clone(), owner, file, restored));
-            let _ = is_restored.await;
-            (identity, task)
-        };
+        let file = folder.path().join(FILE.name);
         let run = async |heard: Option<Identity>| {
-            let (identity, task) = start().await;
+            let identity = Arc::<ClusterIdentity>::default();
+            let saver = keep(identity.clone(), None, folder.path()).await;
             let first = identity.get();
             identity.merge(heard.unwrap_or(first));
-            drop(identity);
-            task.await.unwrap();
+            saver.close().await;
             first
         };
         let created = run(None).await;

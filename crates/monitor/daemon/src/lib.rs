@@ -45,6 +45,7 @@ use heartprobe_net::{network, network::NetworkFollower, resolve};
 use heartprobe_os::memory;
 use heartprobe_pipeline::{BeatOptions, Monitor, OwnShare, PingOptions, SavedState};
 use heartprobe_rows::{received::Source, table::Table};
+use heartprobe_storage::Saver;
 use heartprobe_web::{Routes, api::cluster::ClusterReader};
 use probe_common::siphash::Key;
 use tokio::sync::watch;
@@ -96,6 +97,8 @@ pub struct Daemon {
     adoption: Adoption,
     /// The state of the last run. It is kept while discovery sources are unread, because their targets still need it.
     earlier: Option<Arc<SavedState>>,
+    /// They save the identity, the start times and maintenance until they are dropped.
+    savers: Vec<Arc<Saver>>,
     features: Features,
     /// What the features start with.
     feature_config: FeatureConfig,
@@ -192,7 +195,8 @@ impl Daemon {
         };
         let mut monitor =
             start_monitor(&config, &fleet, capacity, kernel.as_ref(), metrics, beats)?;
-        identity::keep(monitor.live.identity.clone(), membership.as_ref(), storage).await;
+        let identity = monitor.live.identity.clone();
+        let identity = identity::keep(identity, membership.as_ref(), storage).await;
         let feature_config = feature_config(&config);
         let topics = features.attach(&monitor.live, &feature_config);
         let cluster_keys = membership.as_ref().map(|cluster| cluster.keys.clone());
@@ -245,6 +249,7 @@ impl Daemon {
             scale: Scale::new(&config.transmit),
             adoption,
             earlier: None,
+            savers: vec![identity.into()],
             features,
             feature_config,
         };
@@ -260,7 +265,8 @@ impl Daemon {
         // First, or hosts in maintenance would get incidents.
         let windows = maintenance::keep(self.monitor.live.maintenance.clone(), folder);
         let starts = crash_loop::check(self.monitor.metrics.clone(), folder);
-        tokio::join!(windows, starts);
+        let ((), starts) = tokio::join!(windows, starts);
+        self.savers.push(starts.into());
         self.monitor.track_incidents(Some(folder), locale).await
     }
 

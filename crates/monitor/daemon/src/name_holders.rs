@@ -1,32 +1,18 @@
 //! Saves which discovered host [holds each name](heartprobe_fleet::NameHolders), for the next run.
 
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use std::{io, path::Path, sync::Arc, time::Duration};
 
 use heartprobe_fleet::Fleet;
-use heartprobe_os::threads;
-use heartprobe_storage::{
-    failure_log::{FailureLog, Messages},
-    file::SavedFile,
-};
+use heartprobe_storage::{Owner, Saver, file::SavedFile};
 use serde::{Deserialize, Serialize};
-use tokio::{sync::watch, time::sleep};
+use tokio::sync::watch;
 
 const FILE: SavedFile = SavedFile {
     name: "name-holders.json.gz",
-    content: "holders of names",
+    content: "name holders",
     loss: "a name that several hosts share means the first listed",
     format: 1,
     most_bytes: 64 << 20,
-};
-
-const MESSAGES: Messages = Messages {
-    failure: "cannot save the holders of names in",
-    advice: "trying again, until then a restart may give a shared name to another host",
-    recovery: "the holders of names are saved again",
 };
 
 /// The shortest time between two saves, each of which reads all targets.
@@ -46,16 +32,17 @@ pub(super) struct SavedHolders {
     /// The holders of the last run, until all discovery sources are read.
     pub(super) earlier: Arc<[u64]>,
     fleets: watch::Sender<Update>,
+    saver: Saver,
+    has_fleet: bool,
 }
 
 impl SavedHolders {
     pub(super) async fn start(folder: &Path) -> Self {
-        let saved =
-            FILE.read_in_time(folder, |json| FILE.parse_json(&json, |saved: &Saved| saved.format));
-        let earlier: Arc<[u64]> = saved.await.map(|saved| saved.keys.into()).unwrap_or_default();
+        let mut reading = Saver::open(FILE.state(), folder, read).wait().await;
+        let earlier = reading.take().unwrap_or_default();
         let (fleets, changes) = watch::channel(Update::default());
-        tokio::spawn(save(folder.to_owned(), earlier.clone(), changes));
-        Self { earlier, fleets }
+        let file = HolderFile { fleets: changes, is_due: false, on_disk: Arc::clone(&earlier) };
+        Self { earlier, fleets, saver: reading.keep(file), has_fleet: false }
     }
 
     pub(super) fn follow(&mut self, fleet: &Arc<Fleet>) {
@@ -64,26 +51,50 @@ impl SavedHolders {
             self.earlier = Arc::default();
         }
         self.fleets.send_replace((fleet.clone(), self.earlier.clone()));
+        if !std::mem::replace(&mut self.has_fleet, true) {
+            self.saver.wake();
+        }
     }
 }
 
-async fn save(folder: PathBuf, mut on_disk: Arc<[u64]>, mut fleets: watch::Receiver<Update>) {
-    let failures = FailureLog::new(&MESSAGES);
-    while failures.is_failing() || fleets.changed().await.is_ok() {
-        let (fleet, earlier) = fleets.borrow_and_update().clone();
-        let path = folder.clone();
-        let before = on_disk.clone();
-        let written = threads::run(move || {
-            threads::lower_priority();
-            let saved =
-                Saved { format: FILE.format, keys: fleet.whole().name_holders_with(&earlier) };
-            if *saved.keys != *before {
-                FILE.replace_json(&path, &saved)?;
-            }
-            Ok(saved.keys)
-        });
-        let written = written.await.flatten().map(|keys| on_disk = keys.into());
-        failures.record(&folder, &written);
-        sleep(SAVE_INTERVAL).await;
+fn read(folder: &Path) -> Arc<[u64]> {
+    let saved = FILE.read(folder, |json| FILE.parse_json(&json, |saved: &Saved| saved.format));
+    saved.map(|saved| saved.keys.into()).unwrap_or_default()
+}
+
+struct HolderFile {
+    fleets: watch::Receiver<Update>,
+    /// Whether the fleet has changed since the last save.
+    is_due: bool,
+    on_disk: Arc<[u64]>,
+}
+
+impl Owner for HolderFile {
+    type Stored = Arc<[u64]>;
+
+    /// The names have been given away meanwhile, so the file is merely outdated.
+    fn restore(&mut self, stored: Arc<[u64]>) {
+        self.on_disk = stored;
+    }
+
+    fn save(&mut self, folder: &Path, _is_last: bool) -> io::Result<()> {
+        let update = self.fleets.borrow_and_update();
+        self.is_due |= update.has_changed();
+        let (fleet, earlier) = update.clone();
+        drop(update);
+        if !self.is_due {
+            return Ok(());
+        }
+        let saved = Saved { format: FILE.format, keys: fleet.whole().name_holders_with(&earlier) };
+        if *saved.keys != *self.on_disk {
+            FILE.replace_json(folder, &saved)?;
+            self.on_disk = saved.keys.into();
+        }
+        self.is_due = false;
+        Ok(())
+    }
+
+    fn pause(&self, _took: Duration) -> Duration {
+        SAVE_INTERVAL
     }
 }

@@ -3,10 +3,12 @@
 //! It is random, because two sites may have the same configuration, keys and host names. In a
 //! cluster the oldest identity wins, so a new member or an empty disk does not change it.
 
-use std::hash::{BuildHasher as _, RandomState};
+use std::{
+    hash::{BuildHasher as _, RandomState},
+    sync::{Mutex, MutexGuard, PoisonError},
+};
 
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
 
 /// An identity, as it is stored and sent to peers. The older of two compares as less.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -19,12 +21,12 @@ pub struct Identity {
 
 /// The identity that this monitor currently has.
 #[derive(Debug)]
-pub struct ClusterIdentity(watch::Sender<Identity>);
+pub struct ClusterIdentity(Mutex<Identity>);
 
 impl Default for ClusterIdentity {
     /// Creates a provisional identity, which yields to any other whatever the clock says.
     fn default() -> Self {
-        Self(watch::Sender::new(Identity { created: u64::MAX, id: RandomState::new().hash_one(0) }))
+        Self(Mutex::new(Identity { created: u64::MAX, id: RandomState::new().hash_one(0) }))
     }
 }
 
@@ -36,22 +38,16 @@ impl ClusterIdentity {
 
     /// Returns the identity.
     pub fn get(&self) -> Identity {
-        *self.0.borrow()
+        *self.current()
     }
 
-    /// Follows changes of the identity.
-    pub fn follow(&self) -> watch::Receiver<Identity> {
-        self.0.subscribe()
+    fn current(&self) -> MutexGuard<'_, Identity> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Adopts `other` if it is older than the current identity.
     pub fn merge(&self, other: Identity) {
-        self.0.send_if_modified(|current| {
-            let is_older = other < *current;
-            if is_older {
-                *current = other;
-            }
-            is_older
-        });
+        let mut current = self.current();
+        *current = other.min(*current);
     }
 }

@@ -45,7 +45,7 @@ use heartprobe_os::{
     supervisor::{self, Duty},
     threads,
 };
-use heartprobe_storage::unread;
+use heartprobe_storage::faults;
 
 pub(crate) use self::obstacles::Obstacles;
 use self::{
@@ -88,43 +88,29 @@ pub async fn start(
     storage: Option<&Path>,
     locale: Locale,
 ) -> io::Result<Worker> {
-    let folder = storage
-        .map(|storage| live.incidents.folder.get_or_init(|| storage.join(archive::FOLDER)).clone());
-    let mut reading = match &folder {
-        Some(folder) => IncidentReading::start(folder).await,
-        None => IncidentReading::default(),
-    };
+    let mut reading = None;
+    if let Some(storage) = storage {
+        let folder = live.incidents.folder.get_or_init(|| storage.join(archive::FOLDER));
+        reading = Some(IncidentReading::start(folder).await);
+    }
     live.incidents.page_url.get_or_init(|| locale.url.clone());
     live.incidents.locale.get_or_init(|| locale.clone());
     let storage = storage.map(Path::to_owned);
     let driver =
-        move |earlier| IncidentDriver::new(live, metrics, cluster, storage, locale, earlier);
-    if reading.poll() {
-        let driver = driver(reading.take())?;
+        move |reading| IncidentDriver::new(live, metrics, cluster, storage, locale, reading);
+    if reading.as_mut().is_none_or(IncidentReading::poll) {
+        let driver = driver(reading);
         return Worker::with_duty("incidents", Duty::Vital, EXIT_TIMEOUT, move |stopped| {
-            driver.run(&stopped, reading);
+            driver.run(&stopped);
         });
     }
     Worker::with_duty("incidents", Duty::Vital, EXIT_TIMEOUT, move |stopped| {
-        match wait_for_disk(&mut reading, &stopped).map(driver) {
-            Some(Ok(driver)) => driver.run(&stopped, reading),
-            Some(Err(error)) => tracing::error!("cannot track incidents: {error}"),
-            None => {}
+        while supervisor::receive(&stopped, BUSY_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
+            if reading.as_mut().is_none_or(|reading| reading.poll() || reading.gives_up()) {
+                return driver(reading).run(&stopped);
+            }
         }
     })
-}
-
-/// Returns the incidents of the last run that are read in time; `None` if the monitor stops.
-fn wait_for_disk(
-    reading: &mut IncidentReading,
-    stopped: &mpsc::Receiver<Infallible>,
-) -> Option<EarlierIncidents> {
-    while supervisor::receive(stopped, BUSY_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
-        if reading.poll() || reading.gives_up() {
-            return Some(reading.take());
-        }
-    }
-    None
 }
 
 struct IncidentDriver {
@@ -145,61 +131,58 @@ struct IncidentDriver {
 }
 
 impl IncidentDriver {
-    /// Continues with the `earlier` incidents, and publishes them.
+    /// Continues with the incidents that have been read, and publishes them.
     fn new(
         live: Arc<Live>,
         metrics: Arc<MonitorMetrics>,
         cluster: Option<Arc<ClusterView>>,
         folder: Option<PathBuf>,
         locale: Locale,
-        earlier: EarlierIncidents,
-    ) -> io::Result<Self> {
-        let EarlierIncidents { open, ended } = earlier;
+        reading: Option<IncidentReading>,
+    ) -> Self {
         let board = &live.incidents;
+        let (earlier, mut storage) =
+            reading.map(|reading| reading.finish(board.max_archive_bytes.clone())).unzip();
+        let EarlierIncidents { open, ended } = earlier.unwrap_or_default();
         let has_state = open.is_some();
         let (saved, paths) = open.map(|open| (open.incidents, open.paths)).unzip();
         let ids = ended.iter().map(|incident| incident.headline.id.clone());
         let tracker = Tracker::new(locale, saved, ids.collect());
         board.publish(tracker.open(), ended);
-        let storage = folder.as_ref().map(|folder| {
-            IncidentStorage::start(
-                folder.join(archive::FOLDER),
-                board.max_archive_bytes.clone(),
-                has_state.then(|| tracker.open()),
-            )
-        });
+        if has_state && let Some(storage) = &mut storage {
+            storage.set_saved(tracker.open());
+        }
         let gray = GrayFailures::new(
             paths.unwrap_or_default(),
             &tracker.open(),
             &live,
             clock::unix_millis(),
         );
-        Ok(Self {
+        Self {
             unwatched: Unwatched::new(metrics.clone(), cluster.clone()),
             live,
             metrics,
             cluster,
             tracker,
             folder,
-            storage: storage.transpose()?,
+            storage,
             gray,
             vetoes: UnsignedVetoes::default(),
             finder: ChangeFinder::default(),
             last_full_read: Instant::now(),
             started: Instant::now(),
             has_judged: false,
-        })
+        }
     }
 
-    /// Runs until the monitor stops. `overdue` is the read that the tracker has not waited for.
-    fn run(mut self, stopped: &mpsc::Receiver<Infallible>, mut overdue: IncidentReading) {
+    /// Runs until the monitor stops.
+    fn run(mut self, stopped: &mpsc::Receiver<Infallible>) {
         threads::yield_to_probers();
         let mut seen = 0;
         let mut busy_until = Instant::now();
         let mut idle_until = Instant::now();
         let mut pause = PauseWait::new(clock::boot_time());
         while supervisor::receive(stopped, BUSY_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
-            overdue.discard_late();
             // In a cluster, the votes of the other monitors are fresh.
             if self.cluster.is_none()
                 && pause.waits(&self.live.whole_fleet().classes, clock::boot_time())
@@ -222,7 +205,9 @@ impl IncidentDriver {
                 idle_until = began + (took * IDLE_FACTOR).clamp(IDLE_INTERVAL, 4 * IDLE_INTERVAL);
             }
         }
-        if let Some(storage) = self.storage.as_mut().filter(|_| self.has_judged) {
+        if self.has_judged
+            && let Some(storage) = &mut self.storage
+        {
             storage.save_last(&self.tracker, &|| {
                 self.gray.save_last(&self.live, clock::unix_millis())
             });
@@ -241,20 +226,19 @@ impl IncidentDriver {
         self.cluster.as_ref().map_or(Role::Alone, |cluster| cluster.role())
     }
 
-    /// Reports a stored file whose read is late.
-    fn report_unread_file(&self) {
-        let file = self.folder.as_deref().and_then(unread::late_in);
-        let fault = file.as_ref().map(|file| {
-            format!("the disk has not answered since the start: still reading {}", file.display())
-        });
-        let faults = self.live.extensions.board::<Faults>();
-        faults.set(FaultSource::UnreadFile, fault);
+    /// Passes on what is wrong with the storage folder, for the warning `storage`.
+    fn report_storage(&self) {
+        if let Some(folder) = &self.folder {
+            let board = self.live.extensions.board::<Faults>();
+            board.set(FaultSource::UnsavedState, faults::unsaved(folder));
+            board.set(FaultSource::LostState, faults::lost(folder));
+        }
     }
 
     /// Returns the kinds of findings whose file is still being read.
     fn unread_kinds(&self) -> Vec<IncidentKind> {
         let unread = FINDING_FILES.into_iter().filter_map(|(kind, name)| {
-            unread::late_in(&self.folder.as_ref()?.join(name)).map(|_| kind)
+            faults::is_unread(&self.folder.as_ref()?.join(name)).then_some(kind)
         });
         unread.collect()
     }
@@ -291,7 +275,7 @@ impl IncidentDriver {
             time,
             self.started.elapsed(),
         );
-        self.report_unread_file();
+        self.report_storage();
         // Before the findings are read, which lack the content of such a file.
         view.unread_kinds = self.unread_kinds();
         let interval = if view.fleet().is_large() {
@@ -322,7 +306,9 @@ impl IncidentDriver {
         board.add_missed(&self.tracker.open(), &mut changes.ended);
         // The file tells the next run that the hosts have been judged.
         self.has_judged |= role != Role::Unable;
-        if let Some(storage) = self.storage.as_mut().filter(|_| self.has_judged) {
+        if self.has_judged
+            && let Some(storage) = &mut self.storage
+        {
             storage.save(&self.tracker, &changes, view.fleet().is_large(), &|| {
                 self.gray.save(&self.live, time)
             });

@@ -71,7 +71,7 @@ pub use self::{
     engines::SimulatedEngines,
     log::log_changes,
     options::{BeatOptions, PingOptions},
-    saved::{SavedCounters, SavedState, SavedVerdicts, StateSaver},
+    saved::{SavedCounters, SavedState, SavedVerdicts, StateFiles, StateSaver},
     supervision::Supervision,
 };
 

@@ -21,12 +21,16 @@ use heartprobe_history as history;
 use heartprobe_history::HistoryEnd;
 use heartprobe_live::snapshot::Live;
 use heartprobe_os::clock;
-use heartprobe_storage::disk;
+use heartprobe_storage::{Saver, disk};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
 
-pub use self::{counters::SavedCounters, saver::StateSaver, verdicts::SavedVerdicts};
+pub use self::{
+    counters::SavedCounters,
+    saver::{StateFiles, StateSaver},
+    verdicts::SavedVerdicts,
+};
 use super::{Monitor, PublisherMessage};
 
 /// The state that the last run saved.
@@ -38,21 +42,27 @@ pub struct SavedState {
 }
 
 impl SavedState {
-    /// Reads it from `folder`.
-    pub async fn read(folder: &Path) -> Self {
-        let history = folder.join(history::FOLDER);
-
+    /// Reads it from `folder`, and returns it with its files. What the disk returns late is
+    /// outdated, because the targets have been probed again by then.
+    pub async fn read(folder: &Path) -> (Self, StateFiles) {
+        let events = folder.join(history::FOLDER);
+        let events_of_end = events.clone();
         let (verdicts, counters, history) = tokio::join!(
-            SavedVerdicts::read(folder),
-            SavedCounters::read(folder),
-            disk::with_timeout(move || HistoryEnd::read(&history))
+            Saver::open(verdicts::FILE.state(), folder, SavedVerdicts::read).wait(),
+            Saver::open(counters::FILE.state(), folder, SavedCounters::read).wait(),
+            disk::with_timeout(move || HistoryEnd::read(&events_of_end))
         );
-        Self {
-            verdicts,
-            counters,
-            // An unreadable history cannot be continued either, and its writer logs that.
+        let mut files = StateFiles { verdicts, counters };
+        let mut saved = Self {
+            verdicts: files.verdicts.take().flatten(),
+            counters: files.counters.take().flatten(),
+            // An unreadable history cannot be continued either, and its writer reports that.
             history: history.unwrap_or_default(),
+        };
+        if let Some(verdicts) = &mut saved.verdicts {
+            verdicts.add_history(events).await;
         }
+        (saved, files)
     }
 
     /// Restores the state into a monitor. Call it before the first fleet is probed.

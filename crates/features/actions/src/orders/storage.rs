@@ -9,25 +9,21 @@ mod tests;
 
 use std::{
     collections::HashMap,
-    io,
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-use heartprobe_feature::worker::Worker;
-use heartprobe_live::maintenance::{Hold, Maintenance};
-use heartprobe_os::supervisor;
-use heartprobe_storage::reading::Reading;
+use heartprobe_live::maintenance::Maintenance;
+use heartprobe_storage::{Reading, Saver};
 
 pub use self::hold::hold;
 use self::{
-    folder::{Files, StorageState, later, read_files},
-    hold::decided,
+    folder::{ChangedFiles, FOLDER, Files, later, read_files},
     rule_files::{LaterFile, StoredOrders},
 };
 pub(crate) use self::{
-    hold::save_hold,
+    hold::keep_hold,
     removed::{warn_of_removed, warn_of_unended},
 };
 use crate::{ActionRule, orders::shared_orders::TargetOrders};
@@ -38,76 +34,69 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a new action waits until its order is on disk.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The folder of all rules. A thread of its own writes to it: a disk that hangs delays
-/// actions only once, for [`FLUSH_TIMEOUT`].
-#[derive(Debug)]
+/// The folder of all rules. A disk that hangs delays actions only once, for [`FLUSH_TIMEOUT`].
 pub struct ActionStorage {
     /// Whether actions are held, also by operators of other monitors.
     maintenance: Arc<Maintenance>,
-    shared: Arc<StorageState>,
-    /// Each message wakes the thread. It writes the remaining changes when it is dropped.
-    writer: Worker<()>,
-    /// Closes when the last flush has ended.
-    flush: Option<mpsc::Receiver<()>>,
+    changed: ChangedFiles,
+    /// It becomes the `saver` once the folder is read.
+    reading: Option<Reading<ChangedFiles>>,
+    saver: Option<Saver>,
     /// The latest content of each file, so that a reload does not wait for the disk.
     files: Mutex<Files>,
     /// What the second file of each running rule holds.
     later_files: Mutex<HashMap<Arc<str>, LaterFile>>,
-    reading: Reading<(Files, Hold)>,
+}
+
+impl Drop for ActionStorage {
+    fn drop(&mut self) {
+        if let Some(saver) = &self.saver {
+            saver.close_blocking(CLOSE_TIMEOUT);
+        }
+    }
 }
 
 impl ActionStorage {
     /// Opens the folder for actions below the monitor's `folder`, and creates it if it does not exist.
     /// If the disk hangs, it returns before the folder [is read](Self::is_read).
-    ///
-    /// # Errors
-    /// If no thread can be started.
-    pub fn open(folder: &Path, maintenance: Arc<Maintenance>) -> io::Result<Self> {
-        let folder = folder.join("actions");
-        let owned_folder = folder.clone();
-        let mut reading = Reading::start_blocking(vec![folder.clone()], move || {
-            (read_files(&owned_folder), decided(&owned_folder))
-        });
-        let files = reading.poll(|(files, hold)| {
-            maintenance.set_hold(hold);
-            files
-        });
-        let shared = Arc::new(StorageState::default());
+    pub fn open(folder: &Path, maintenance: Arc<Maintenance>) -> Self {
+        let reading = Saver::open(FOLDER, &folder.join("actions"), read_files);
+        let mut storage = Self::new(reading.wait_blocking(), maintenance);
+        storage.finish_reading(|_| {});
+        storage
+    }
 
-        let owned_folder = folder;
-        let state = shared.clone();
-        let decisions = maintenance.clone();
-        let writer = Worker::start("action-storage", CLOSE_TIMEOUT, move |woken| {
-            state.follow(&owned_folder, &decisions, &woken);
-        })?;
-        Ok(Self {
+    fn new(reading: Reading<ChangedFiles>, maintenance: Arc<Maintenance>) -> Self {
+        Self {
             maintenance,
-            shared,
-            writer,
-            flush: None,
-            files: Mutex::new(files.unwrap_or_default()),
+            changed: ChangedFiles::default(),
+            reading: Some(reading),
+            saver: None,
+            files: Mutex::default(),
             later_files: Mutex::default(),
-            reading,
-        })
+        }
     }
 
     /// Returns whether the orders and the hold of the last run are known.
     pub(crate) const fn is_read(&self) -> bool {
-        !self.reading.is_pending()
+        self.saver.is_some()
     }
 
-    /// Takes in the folder if its read has ended late. Returns whether that has just happened.
+    /// Takes in the folder if its read has ended. Returns whether that has just happened.
     /// Orders that were queued meanwhile lack the stored ones, so `merge` must write them again.
     pub(crate) fn finish_reading(&mut self, merge: impl FnOnce(&Self)) -> bool {
-        let mut reading = std::mem::take(&mut self.reading);
-        let taken = reading.poll(|(files, hold)| {
-            self.maintenance.set_hold(hold);
-            self.shared.changed().retain(|name, _| !files.contains_key(name));
-            self.files().extend(files);
-            merge(self);
-        });
-        self.reading = reading;
-        taken.is_some()
+        let Some(stored) = self.reading.as_mut().and_then(Reading::take) else {
+            return false;
+        };
+        self.maintenance.set_hold(stored.hold);
+        self.changed.changed().retain(|name, _| !stored.files.contains_key(name));
+        self.files().extend(stored.files);
+        for (name, orders) in stored.salvaged {
+            self.write(name, orders);
+        }
+        merge(self);
+        self.saver = self.reading.take().map(|reading| reading.keep(self.changed.clone()));
+        true
     }
 
     fn files(&self) -> MutexGuard<'_, Files> {
@@ -129,15 +118,9 @@ impl ActionStorage {
         StoredOrders::parse(main.as_deref(), later.as_deref())
     }
 
-    /// Returns the saved orders of a rule. Unreadable orders are logged and skipped.
+    /// Returns the saved orders of a rule.
     pub(crate) fn read_orders(&self, rule: &str) -> Vec<TargetOrders> {
         let stored = self.stored(rule);
-        if let Some(error) = stored.failure {
-            tracing::warn!(
-                rule,
-                "action {rule}: cannot read what it did before: {error}; it starts without that"
-            );
-        }
         self.later_files().insert(rule.into(), stored.later);
         stored.orders
     }
@@ -164,23 +147,17 @@ impl ActionStorage {
                 continue;
             }
             let stored = self.stored(name);
-            if stored.failure.is_none() && stored.orders.iter().all(TargetOrders::is_done) {
+            if stored.orders.iter().all(TargetOrders::is_done) {
                 self.write_orders(name.into(), &[]);
             }
         }
     }
 
     /// Waits until the pending orders are written, unless the last flush still hangs.
-    pub(crate) fn flush(&mut self) {
-        let is_pending =
-            |last: &mpsc::Receiver<()>| last.try_recv() == Err(mpsc::TryRecvError::Empty);
-        if self.flush.as_ref().is_some_and(is_pending) {
-            return;
+    pub(crate) fn flush(&self) {
+        if let Some(saver) = &self.saver {
+            saver.flush(FLUSH_TIMEOUT);
         }
-        let (flushed, flush) = mpsc::channel();
-        *self.shared.flushed() = Some(flushed);
-        self.writer.send(());
-        let _ = supervisor::receive(self.flush.insert(flush), FLUSH_TIMEOUT);
     }
 
     /// Returns what was written for a rule last, if there is anything.
@@ -196,7 +173,9 @@ impl ActionStorage {
         } else {
             self.files().insert(name.clone(), orders.clone());
         }
-        self.shared.changed().insert(name, orders);
-        self.writer.send(());
+        self.changed.changed().insert(name, orders);
+        if let Some(saver) = &self.saver {
+            saver.wake();
+        }
     }
 }

@@ -1,22 +1,24 @@
 //! Tells which changes of jobs are on disk, so that no report is confirmed before that.
 
 use std::{
-    sync::atomic::{AtomicU64, Ordering::SeqCst},
+    sync::{
+        OnceLock, Weak,
+        atomic::{AtomicU64, Ordering::SeqCst},
+    },
     time::Duration,
 };
 
-use tokio::sync::Notify;
+use heartprobe_storage::Saver;
 
 /// How often jobs are saved without a change, to record until when the monitor listened.
 pub const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The progress of the task that saves jobs, in versions of the [`JobBoard`](super::JobBoard).
+/// The progress of the saver of jobs, in versions of the [`JobBoard`](super::JobBoard).
 #[derive(Debug, Default)]
 pub struct SaveProgress {
     saved: AtomicU64,
     tried: AtomicU64,
-    wanted: Notify,
-    finished: Notify,
+    pub saver: OnceLock<Weak<Saver>>,
 }
 
 impl SaveProgress {
@@ -25,21 +27,14 @@ impl SaveProgress {
         (self.tried.load(SeqCst) >= version).then(|| self.saved.load(SeqCst) >= version)
     }
 
-    /// Asks for a version to be saved, and returns whether that worked.
-    pub async fn save(&self, version: u64) -> bool {
-        loop {
-            let finished = self.finished.notified();
-            if let Some(is_saved) = self.result(version) {
-                return is_saved;
-            }
-            self.wanted.notify_one();
-            finished.await;
+    /// Has a version saved, and returns whether that worked within `limit`.
+    pub async fn save(&self, version: u64, limit: Duration) -> bool {
+        if self.result(version) != Some(true)
+            && let Some(saver) = self.saver.get().and_then(Weak::upgrade)
+        {
+            saver.confirm(limit).await;
         }
-    }
-
-    /// Waits until somebody asks for a save.
-    pub async fn until_wanted(&self) {
-        self.wanted.notified().await;
+        self.result(version) == Some(true)
     }
 
     /// Notes the result of saving a version.
@@ -48,6 +43,5 @@ impl SaveProgress {
             self.saved.store(version, SeqCst);
         }
         self.tried.store(version, SeqCst);
-        self.finished.notify_waiters();
     }
 }

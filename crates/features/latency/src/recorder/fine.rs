@@ -10,9 +10,9 @@ use std::{
 use heartprobe_feature::worker::Worker;
 use heartprobe_live::snapshot::Live;
 use heartprobe_os::{clock, supervisor};
-use heartprobe_storage::failure_log::FailureLog;
+use heartprobe_storage::faults::WriteStatus;
 
-use super::{CLOSE_TIMEOUT, MESSAGES, sampler::Sampler};
+use super::{CLOSE_TIMEOUT, CONTENT, sampler::Sampler};
 use crate::{FINE_TIER, Store, board::LatencyBoard};
 
 const STEP_NANOS: u64 = FINE_TIER.step * 1_000_000_000;
@@ -27,14 +27,14 @@ pub fn record_fine_steps(live: Arc<Live>) -> io::Result<Worker> {
         // With a board of its own, because the metrics show whole minutes.
         let mut sampler = Sampler::new(Arc::default(), usize::MAX);
         let store = Store::new(folder.clone(), u64::MAX);
-        let failures = FailureLog::new(&MESSAGES);
+        let status = WriteStatus::new(folder.join("fine"), CONTENT);
         let wait = || Duration::from_nanos(STEP_NANOS - clock::realtime() % STEP_NANOS);
         while supervisor::receive(&stopped, wait()) == Err(RecvTimeoutError::Timeout) {
             // A sample stands for the step before it.
             let time = (clock::realtime() - STEP_NANOS / 2) / STEP_NANOS * FINE_TIER.step;
             sampler.sample(&live, clock::monotonic().0 / 1_000_000);
             let counts = sampler.counts(1.0);
-            failures.record(&folder, &store.append_fine(time, &sampler.take(1.0), &counts));
+            status.record(&store.append_fine(time, &sampler.take(1.0), &counts));
         }
     })
 }

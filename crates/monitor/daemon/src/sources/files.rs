@@ -20,10 +20,7 @@ use heartprobe_config::{Listing, TargetSource};
 use heartprobe_fleet::{Fleet, UnreadList};
 use heartprobe_metrics::MonitorMetrics;
 use heartprobe_net::udp::Waker;
-use heartprobe_os::{
-    supervisor::{self, Duty},
-    threads,
-};
+use heartprobe_os::supervisor::{self, Duty};
 use tokio::{sync::watch, time::timeout_at};
 
 use self::{earlier::EarlierLists, reader::Reader};
@@ -88,10 +85,6 @@ impl Files {
     ) -> Self {
         let (listings, changes) = watch::channel(Listings::new());
         let saved = SavedLists::new(folder);
-        let old = saved.clone();
-        old.set_followed(wanted);
-        // Without a thread they are removed at the next start.
-        let _ = threads::spawn("saved-lists", move || old.remove_unfollowed());
         let mut files = Self { sources: Vec::new(), next_id: 0, listings, changes, metrics, saved };
         files.follow(wanted);
         files

@@ -3,41 +3,38 @@
 mod compat;
 
 use std::{
-    collections::HashSet,
-    fs,
+    collections::{BTreeMap, HashMap, HashSet},
+    fs, io,
     path::{Path, PathBuf},
-    sync::{
-        Arc, Mutex, MutexGuard, PoisonError, Weak,
-        atomic::{AtomicBool, Ordering::Relaxed},
-        mpsc,
-    },
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak, mpsc},
+    time::Duration,
 };
 
 use heartprobe_config::{Listing, TargetSource};
 use heartprobe_os::{hang::HangDetector, threads};
 use heartprobe_storage::{
+    Owner, Saver,
     disk::DISK_TIMEOUT,
-    failure_log::{FailureLog, Messages},
-    file::replace,
+    faults,
+    file::{self, StateFile},
 };
+use hyper::body::Bytes;
 use ring::digest::{SHA256, digest};
 
 use super::emptied::EmptiedLists;
 
-const MESSAGES: Messages = Messages {
-    failure: "cannot save lists of targets in",
-    advice: "one that is invalid after a restart has no targets. Choose another folder with --storage.path",
-    recovery: "lists of targets are saved again",
+const FOLDER: StateFile = StateFile {
+    name: "",
+    content: "target lists",
+    loss: "the targets that it had saved are not probed until their source can be read again",
 };
 
 /// The folder of these lists. The name of each begins with that of its source.
 #[derive(Clone, Debug)]
 pub struct SavedLists {
     folder: Arc<Path>,
-    /// The names of the sources that the monitor follows.
-    sources: Arc<Mutex<HashSet<String>>>,
-    failures: Arc<FailureLog>,
-    is_damage_logged: Arc<AtomicBool>,
+    changes: ListChanges,
+    saver: Arc<Saver>,
     /// Alive while the last read of [`Self::read_in_time`] hangs.
     late_read: Weak<()>,
     /// Whether a read has been given up, so that it should be tried again soon.
@@ -47,26 +44,20 @@ pub struct SavedLists {
 impl SavedLists {
     /// Keeps them in `folder`, which is created when it is needed.
     pub fn new(folder: &Path) -> Self {
-        Self {
-            folder: folder.into(),
-            sources: Arc::default(),
-            failures: Arc::new(FailureLog::new(&MESSAGES)),
-            is_damage_logged: Arc::default(),
-            late_read: Weak::new(),
-            has_given_up: false,
-        }
+        let changes = ListChanges::default();
+        // Sources read their lists only when they need them.
+        let saver = Saver::open(FOLDER, folder, |_| ()).keep(changes.clone()).into();
+        Self { folder: folder.into(), changes, saver, late_read: Weak::new(), has_given_up: false }
     }
 
-    /// Returns what a file or a server listed when it was valid last; `None`: nothing is known. The first damage is logged.
+    /// Returns what a file or a server listed when it was valid last; `None`: nothing is known. Damage is reported.
     pub fn read(&self, source: &TargetSource, list: &Path) -> Option<Listing> {
         let file = self.folder.join(list_name(source, list));
         let text = fs::read(&file).ok()?;
         let listing = source.read(list, &Ok(text.into())).ok();
-        if listing.is_none() && !self.is_damage_logged.swap(true, Relaxed) {
-            tracing::warn!(path = %file.display(),
-                "{} is damaged: the targets that it had saved are not probed until their source can be read again",
-                file.display()
-            );
+        if listing.is_none() && faults::report_loss(&file, FOLDER.content) {
+            let path = file.display();
+            tracing::warn!(%path, "{path} is damaged: {}", FOLDER.loss);
         }
         listing
     }
@@ -96,9 +87,13 @@ impl SavedLists {
     }
 
     /// Saves the text of a valid list.
-    pub fn save(&self, source: &TargetSource, list: &Path, text: &[u8]) {
-        let file = self.folder.join(list_name(source, list));
-        self.failures.record(&self.folder, &replace(&file, text));
+    pub fn save(&self, source: &TargetSource, list: &Path, text: Bytes) {
+        self.write(list_name(source, list), text);
+    }
+
+    fn write(&self, name: String, content: Bytes) {
+        self.changes.lock().unsaved.insert(name, content);
+        self.saver.wake();
     }
 
     /// Returns which lists of a source had targets in the last run. `empty` are those without any now.
@@ -116,44 +111,93 @@ impl SavedLists {
 
     /// Saves what [`Self::read_emptied`] returns.
     pub fn save_emptied(&self, source: &TargetSource, lists: &EmptiedLists) {
-        let file = self.folder.join(emptied_name(source));
-        let json = serde_json::to_vec(lists).map_err(Into::into);
-        self.failures.record(&self.folder, &json.and_then(|json| replace(&file, &json)));
+        // Names and times always have a JSON form.
+        let json = serde_json::to_vec(lists).unwrap_or_default();
+        self.write(emptied_name(source), json.into());
     }
 
     /// Removes the saved lists of a source, except `lists`. A file that is deleted and later recreated must not bring back its
     /// old targets.
     pub fn keep(&self, source: &TargetSource, lists: &[PathBuf]) {
-        let of_source = source_name(source);
         let kept = lists.iter().map(|list| list_name(source, list));
-        let kept: HashSet<_> = kept.chain([emptied_name(source)]).collect();
-        self.remove(|name| name.starts_with(&of_source) && !kept.contains(name));
-    }
-
-    /// Sets the sources whose lists [`Self::remove_unfollowed`] keeps. It does not use the disk.
-    pub fn set_followed(&self, sources: &[Arc<TargetSource>]) {
-        *self.sources() = sources.iter().map(|source| source_name(source)).collect();
-    }
-
-    /// Removes the lists of all other sources. It asks again for each file, because a reload may
-    /// bring a source back while the disk is slow.
-    pub fn remove_unfollowed(&self) {
-        self.remove(|name| {
-            let source = name.split(['-', '.']).next().unwrap_or_default();
-            !self.sources().contains(source)
-        });
-    }
-
-    fn sources(&self) -> MutexGuard<'_, HashSet<String>> {
-        self.sources.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn remove(&self, is_old: impl Fn(&str) -> bool) {
-        let files = fs::read_dir(&self.folder).into_iter().flatten().flatten();
-        for file in files.filter(|file| is_old(&file.file_name().to_string_lossy())) {
-            // It is tried again at the next start.
-            let _ = fs::remove_file(file.path());
+        let kept = Some(kept.chain([emptied_name(source)]).collect());
+        let mut changes = self.changes.lock();
+        if let Some(known) = changes.sources.get_mut(&source_name(source))
+            && *known != kept
+        {
+            *known = kept;
+            changes.has_old_files = true;
+            self.saver.wake();
         }
+    }
+
+    /// Removes the saved lists of all sources but these.
+    pub fn set_followed(&self, sources: &[Arc<TargetSource>]) {
+        let mut changes = self.changes.lock();
+        let names: HashSet<_> = sources.iter().map(|source| source_name(source)).collect();
+        changes.sources.retain(|name, _| names.contains(name));
+        for name in names {
+            changes.sources.entry(name).or_default();
+        }
+        changes.has_old_files = true;
+        self.saver.wake();
+    }
+}
+
+/// What the folder has yet to follow.
+#[derive(Clone, Debug, Default)]
+struct ListChanges(Arc<Mutex<Changes>>);
+
+#[derive(Debug, Default)]
+struct Changes {
+    /// The names of the sources that the monitor follows, each with its files once they are known.
+    sources: HashMap<String, Option<HashSet<String>>>,
+    /// The new content, by file name.
+    unsaved: BTreeMap<String, Bytes>,
+    has_old_files: bool,
+}
+
+impl ListChanges {
+    fn lock(&self) -> MutexGuard<'_, Changes> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Ask for each file, because a reload may bring a source back while the disk is slow.
+    fn is_wanted(&self, name: &str) -> bool {
+        let source = name.split(['-', '.']).next().unwrap_or_default();
+        let changes = self.lock();
+        let files = changes.sources.get(source);
+        files.is_some_and(|files| files.as_ref().is_none_or(|files| files.contains(name)))
+    }
+}
+
+impl Owner for ListChanges {
+    type Stored = ();
+
+    fn save(&mut self, folder: &Path, _is_last: bool) -> io::Result<()> {
+        if std::mem::take(&mut self.lock().has_old_files) {
+            for file in fs::read_dir(folder).into_iter().flatten().flatten() {
+                if !self.is_wanted(&file.file_name().to_string_lossy()) {
+                    // It is tried again at the next start.
+                    let _ = fs::remove_file(file.path());
+                }
+            }
+        }
+        let unsaved = std::mem::take(&mut self.lock().unsaved);
+        let mut result = Ok(());
+        for (name, content) in unsaved {
+            if self.is_wanted(&name)
+                && let Err(error) = file::replace(&folder.join(&name), &content)
+            {
+                self.lock().unsaved.entry(name).or_insert(content);
+                result = Err(error);
+            }
+        }
+        result
+    }
+
+    fn pause(&self, _took: Duration) -> Duration {
+        Duration::from_secs(5)
     }
 }
 

@@ -11,7 +11,7 @@ use std::{
 };
 
 use heartprobe_incident_types::Incident;
-use heartprobe_storage::{append::append_whole, damage::Damage};
+use heartprobe_storage::{append::append_durably, damage::Damage};
 use heartprobe_time::calendar::{self, TimeZone};
 
 /// The name of its folder, in the storage folder.
@@ -74,7 +74,7 @@ pub fn append(folder: &Path, incidents: &[Arc<Incident>], max_bytes: u64) -> io:
         lines.push(b'\n');
         serde_json::to_writer(&mut lines, &**incident)?;
     }
-    append_whole(&newest, &lines)
+    append_durably(&newest, &lines)
 }
 
 /// Returns up to `most` wanted incidents, the last to end first. None is wanted that ended before
@@ -241,7 +241,7 @@ mod tests {
     fn damage_does_not_affect_much_earlier_periods() {
         let folder = tempfile::tempdir().unwrap();
         append(folder.path(), &[ended_on(100).into()], 0).unwrap();
-        append_whole(&path(folder.path(), 0), b"\n\0\0\0").unwrap();
+        append_durably(&path(folder.path(), 0), b"\n\0\0\0").unwrap();
         let damaged = |day| damage_in(folder.path(), &(0..day * DAY)).unwrap().len();
         assert_eq!([60, 90].map(damaged), [0, 1]);
     }

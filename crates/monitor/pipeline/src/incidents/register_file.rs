@@ -1,28 +1,28 @@
 //! The file of the register of hosts. Each run writes one snapshot, and then appends the changes.
 
 use std::{
-    fs::{self, File, Permissions},
+    fs::File,
     io::{self, BufWriter, Write as _},
-    os::unix::fs::PermissionsExt as _,
     path::Path,
 };
 
 use heartprobe_incidents::register::{Journal, Register, RegisterState};
-use heartprobe_os::files;
-use heartprobe_storage::unread;
+use heartprobe_storage::file::{self, StateFile};
 
-pub const NAME: &str = "hosts.register";
+const FILE: StateFile = StateFile {
+    name: "hosts.register",
+    content: "register of hosts",
+    loss: "hosts that were renamed meanwhile count as new",
+};
 
 /// Without a usable file, the tracker falls back on the saved counters, as after an upgrade.
 pub fn read(folder: &Path) -> Option<Register> {
-    let path = folder.join(NAME);
-    files::remove_unfinished(&path);
-    let content = fs::read(&path).inspect_err(|error| {
-        if error.kind() != io::ErrorKind::NotFound {
-            let _ = unread::set_aside(&path);
-        }
-    });
-    Register::parse(&content.ok()?)
+    let path = folder.join(FILE.name);
+    let register = Register::parse(&FILE.read(&path)?);
+    if register.is_none() {
+        FILE.reject(&path, &"it has no valid beginning");
+    }
+    register
 }
 
 /// Brings the file up to date. `written` is what it holds; after an error, that is unknown.
@@ -31,16 +31,14 @@ pub fn write(
     written: &mut Option<Journal>,
     state: &RegisterState,
 ) -> io::Result<()> {
-    let path = folder.join(NAME);
-    unread::check(&path)?;
+    let path = folder.join(FILE.name);
     let mut journal = written.take().filter(|journal| !journal.is_bloated(state) && path.exists());
     if let Some(earlier) = journal.take() {
         let mut file = BufWriter::new(File::options().append(true).open(path)?);
         journal = Some(earlier.append(state, &mut file)?);
         file.flush()?;
     } else {
-        files::replace_with(&path, |file| {
-            file.set_permissions(Permissions::from_mode(0o600))?;
+        file::replace_with(&path, &mut |file| {
             let mut file = BufWriter::with_capacity(1 << 16, file);
             journal = Some(Journal::snapshot(state, &mut file)?);
             file.flush()

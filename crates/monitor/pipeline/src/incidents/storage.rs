@@ -1,22 +1,23 @@
-//! Saves incidents across restarts. A separate thread writes them, so a hanging disk delays an incident only briefly.
+//! Saves incidents across restarts. Their saver has its own thread, so a hanging disk delays an incident only briefly.
 
 mod open_file;
 
 use std::{
     io,
-    path::{Path, PathBuf},
-    sync::{Arc, OnceLock, mpsc},
+    path::Path,
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::{Duration, Instant},
 };
 
-use heartprobe_feature::worker::Worker;
-use heartprobe_incidents::{Changes, Incident, SavedIncidents, Tracker, register::RegisterState};
+use heartprobe_incidents::{
+    Changes, Incident, SavedIncidents, Tracker,
+    register::{Journal, RegisterState},
+};
 use heartprobe_live::incidents::{RECENT, archive};
-use heartprobe_os::{clock, supervisor, threads};
+use heartprobe_os::clock;
 use heartprobe_storage::{
-    failure_log::{FailureLog, Messages},
-    file::{ReadError, SavedFile},
-    reading::Reading,
+    Owner, PATIENCE, Reading, Saver,
+    file::{ReadError, SavedFile, StateFile},
 };
 use serde::{Deserialize, Serialize};
 
@@ -31,11 +32,8 @@ const FILE: SavedFile = SavedFile {
     most_bytes: SavedIncidents::MAX_JSON_BYTES,
 };
 
-const MESSAGES: Messages = Messages {
-    failure: "cannot save incidents in",
-    advice: "after a restart, outages that last get new ones",
-    recovery: "incidents are saved again",
-};
+const ENDED: StateFile =
+    StateFile { name: "ended.jsonl", content: "ended incidents", loss: "they are not listed" };
 
 /// How long a new or ended incident waits for the disk. If it were scraped and then lost in a crash, its alert would not resolve.
 const WRITE_TIMEOUT: Duration = Duration::from_millis(300);
@@ -83,52 +81,68 @@ pub struct EarlierIncidents {
 
 /// The reads of [`EarlierIncidents`]. They are separate, so that an archive that hangs does not
 /// cost the open incidents.
-#[derive(Default)]
 pub struct IncidentReading {
-    open: Reading<Option<OpenIncidents>>,
-    ended: Reading<Vec<Arc<Incident>>>,
-    earlier: EarlierIncidents,
+    open: Reading<IncidentFiles>,
+    ended: Reading<RecentIncidents>,
+    began: Instant,
+    open_result: Option<Stored>,
+    ended_result: Option<Vec<Arc<Incident>>>,
+}
+
+/// What the disk has returned of the open incidents.
+type Stored = Option<OpenIncidents>;
+
+/// The archive is only read here. [`IncidentFiles`] appends to it, before it drops an open incident.
+struct RecentIncidents;
+
+impl Owner for RecentIncidents {
+    type Stored = Vec<Arc<Incident>>;
+
+    fn save(&mut self, _folder: &Path, _is_last: bool) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn pause(&self, _took: Duration) -> Duration {
+        Duration::MAX
+    }
 }
 
 impl IncidentReading {
     pub async fn start(folder: &Path) -> Self {
-        let paths = [FILE.name, register_file::NAME].map(|name| folder.join(name));
-        let archive_folder = folder.to_owned();
-        let folder = folder.to_owned();
-        let read_open = move || {
-            let mut open = open_file::read(&folder);
-            if let Some((open, register)) = open.as_mut().zip(register_file::read(&folder)) {
+        let began = Instant::now();
+        let read_open = |folder: &Path| {
+            let mut open = open_file::read(folder);
+            if let Some((open, register)) = open.as_mut().zip(register_file::read(folder)) {
                 open.incidents.set_register(register);
             }
             open
         };
-        let read_ended = move || {
-            // An unreadable archive cannot be appended to either, and the writer logs that.
-            let mut ended = archive::find(&archive_folder, 0, RECENT, |_| true).unwrap_or_default();
+        let read_ended = |folder: &Path| {
+            // An unreadable archive cannot be appended to either, and the saver reports that.
+            let mut ended = archive::find(folder, 0, RECENT, |_| true).unwrap_or_default();
             ended.reverse();
             ended
         };
-        // The archive is only appended to, so it needs no protection.
         let (open, ended) = tokio::join!(
-            Reading::start(paths.into(), read_open),
-            Reading::start(Vec::new(), read_ended)
+            Saver::open(FILE.state(), folder, read_open).wait(),
+            Saver::open(ENDED, folder, read_ended).wait()
         );
-        Self { open, ended, earlier: EarlierIncidents::default() }
+        Self { open, ended, began, open_result: None, ended_result: None }
     }
 
     /// Takes in the reads that have ended, and returns whether both have.
     pub fn poll(&mut self) -> bool {
-        self.open.poll(|open| self.earlier.open = open);
-        self.ended.poll(|ended| self.earlier.ended = ended);
-        !self.open.is_pending() && !self.ended.is_pending()
+        self.open_result = self.open_result.take().or_else(|| self.open.take());
+        self.ended_result = self.ended_result.take().or_else(|| self.ended.take());
+        self.open_result.is_some() && self.ended_result.is_some()
     }
 
     /// Returns whether the tracker has waited long enough, and logs what it will lack.
     pub fn gives_up(&self) -> bool {
-        if !self.open.is_overdue() {
+        if self.began.elapsed() < PATIENCE {
             return false;
         }
-        if self.open.is_pending() {
+        if self.open_result.is_none() {
             tracing::warn!(
                 "continuing without the incidents of the last run: outages that last get new incidents"
             );
@@ -140,15 +154,31 @@ impl IncidentReading {
         true
     }
 
-    /// Returns what has been read so far.
-    pub fn take(&mut self) -> EarlierIncidents {
-        std::mem::take(&mut self.earlier)
-    }
-
-    /// Drops the results that have arrived too late, which lets their files be replaced.
-    pub fn discard_late(&mut self) {
-        self.open.poll(drop);
-        self.ended.poll(drop);
+    /// Returns what has been read so far, and starts to save.
+    pub fn finish(
+        self,
+        max_archive_bytes: Arc<OnceLock<u64>>,
+    ) -> (EarlierIncidents, IncidentStorage) {
+        let queue = Queue::default();
+        let saver = self.open.keep(IncidentFiles {
+            queue: queue.clone(),
+            max_archive_bytes,
+            unsaved: None,
+            file: OpenFile::default(),
+            journal: None,
+        });
+        let storage = IncidentStorage {
+            saver,
+            queue,
+            saved: None,
+            revision: 0,
+            due: Instant::now() + INTERVAL,
+        };
+        let earlier = EarlierIncidents {
+            open: self.open_result.flatten(),
+            ended: self.ended_result.unwrap_or_default(),
+        };
+        (earlier, storage)
     }
 }
 
@@ -158,57 +188,102 @@ struct Batch {
     open: OpenIncidents,
     /// `None` in the last batch of a run.
     outline: Option<IncidentOutline>,
-    ended: Vec<Arc<Incident>>,
 }
 
-/// Saves the incidents of a tracker. At most one write is in progress.
+/// What the tracker and its saver pass to each other.
+#[derive(Clone, Default)]
+struct Queue(Arc<Mutex<Queued>>);
+
+#[derive(Default)]
+struct Queued {
+    batch: Option<Batch>,
+    /// The incidents that the archive lacks.
+    ended: Vec<Arc<Incident>>,
+    /// The incidents of the last run, if they were read after the tracker had started.
+    late: Option<SavedIncidents>,
+}
+
+impl Queue {
+    fn lock(&self) -> MutexGuard<'_, Queued> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+struct IncidentFiles {
+    queue: Queue,
+    max_archive_bytes: Arc<OnceLock<u64>>,
+    unsaved: Option<Batch>,
+    file: OpenFile,
+    journal: Option<Journal>,
+}
+
+impl Owner for IncidentFiles {
+    type Stored = Stored;
+
+    const IS_URGENT: bool = true;
+
+    fn restore(&mut self, stored: Stored) {
+        self.queue.lock().late = stored.map(|open| open.incidents);
+    }
+
+    fn save(&mut self, folder: &Path, _is_last: bool) -> io::Result<()> {
+        let mut queued = self.queue.lock();
+        // Their file must stay until the tracker has ended them.
+        if queued.late.is_some() {
+            return Ok(());
+        }
+        self.unsaved = queued.batch.take().or(self.unsaved.take());
+        let ended = std::mem::take(&mut queued.ended);
+        drop(queued);
+        // After a crash in between, an incident that is in both files has ended.
+        let max_bytes = self.max_archive_bytes.get().copied().unwrap_or(u64::MAX);
+        if !ended.is_empty()
+            && let Err(error) = archive::append(folder, &ended, max_bytes)
+        {
+            self.queue.lock().ended.splice(..0, ended);
+            return Err(error);
+        }
+        if let Some(Batch { register, open, outline }) = &self.unsaved {
+            self.file.write(folder, open, outline.clone())?;
+            register_file::write(folder, &mut self.journal, register)?;
+        }
+        self.unsaved = None;
+        Ok(())
+    }
+
+    fn pause(&self, _took: Duration) -> Duration {
+        INTERVAL
+    }
+}
+
+/// Decides when the incidents of a tracker are saved.
 pub struct IncidentStorage {
-    writer: Worker<Batch>,
-    /// The ended incidents of each batch that could not be written.
-    results: mpsc::Receiver<Result<(), Vec<Arc<Incident>>>>,
-    is_writing: bool,
-    /// The open incidents of the last write; `None`: it failed, or had paths.
+    saver: Saver,
+    queue: Queue,
+    /// The open incidents of the last batch; `None` before the first, or if it had paths.
     saved: Option<Vec<Arc<Incident>>>,
-    /// The tracker's revision at the last write.
+    /// The tracker's revision at the last batch.
     revision: u64,
-    unsaved: Vec<Arc<Incident>>,
-    /// When the next write is due, if anything has changed by then.
+    /// When the next batch is due, if anything has changed by then.
     due: Instant,
 }
 
 impl IncidentStorage {
-    /// Starts the writing thread. `saved` holds the open incidents that are already on disk, or is `None` without a file.
-    pub fn start(
-        folder: PathBuf,
-        max_archive_bytes: Arc<OnceLock<u64>>,
-        saved: Option<Vec<Arc<Incident>>>,
-    ) -> io::Result<Self> {
-        let (done, results) = mpsc::channel();
-        let writer = Worker::start("incident-store", Duration::ZERO, move |inbox| {
-            threads::yield_to_probers();
-            let failures = FailureLog::new(&MESSAGES);
-            let mut file = OpenFile::default();
-            let mut journal = None;
-            for Batch { register, open, outline, mut ended } in supervisor::messages(&inbox) {
-                let max_bytes = max_archive_bytes.get().copied().unwrap_or(u64::MAX);
-                // After a crash in between, an incident that is in both files has ended.
-                let written = append_ended(&folder, &mut ended, max_bytes)
-                    .and_then(|()| file.write(&folder, &open, outline))
-                    .and_then(|()| register_file::write(&folder, &mut journal, &register));
-                failures.record(&folder, &written);
-                // The tracker may have ended.
-                let _ = done.send(written.map_err(|_| ended));
-            }
-        })?;
-        Ok(Self {
-            writer,
-            results,
-            is_writing: false,
-            saved,
-            revision: 0,
-            unsaved: Vec::new(),
-            due: Instant::now() + INTERVAL,
-        })
+    /// Notes that the file already has these open incidents.
+    pub fn set_saved(&mut self, open: Vec<Arc<Incident>>) {
+        self.saved = Some(open);
+    }
+
+    /// Passes the incidents of the last run to `end` if they have been read late, and archives and
+    /// returns its result.
+    pub fn end_late(
+        &self,
+        end: impl FnOnce(SavedIncidents) -> Vec<Arc<Incident>>,
+    ) -> Vec<Arc<Incident>> {
+        let mut queued = self.queue.lock();
+        let ended = queued.late.take().map(end).unwrap_or_default();
+        queued.ended.extend(ended.iter().cloned());
+        ended
     }
 
     /// Saves what a step has changed, if that is due.
@@ -219,43 +294,48 @@ impl IncidentStorage {
         is_large: bool,
         paths: &dyn Fn() -> SavedPaths,
     ) {
-        self.unsaved.extend(changes.ended.iter().cloned());
-        self.unsaved.drain(..self.unsaved.len().saturating_sub(RECENT));
+        let mut queued = self.queue.lock();
+        queued.ended.extend(changes.ended.iter().cloned());
+        let excess = queued.ended.len().saturating_sub(RECENT);
+        queued.ended.drain(..excess);
+        drop(queued);
         let is_urgent = !changes.opened.is_empty() || !changes.ended.is_empty();
         if is_urgent {
-            // It stays due while an earlier write is in progress.
-            self.due = Instant::now();
+            self.saved = None;
+        } else if Instant::now() < self.due {
+            return;
         }
-        self.wait(if is_urgent { WRITE_TIMEOUT } else { Duration::ZERO });
-        if Instant::now() >= self.due && self.begin(tracker, paths, false) {
-            self.due = Instant::now() + if is_large { LARGE_FLEET_INTERVAL } else { INTERVAL };
-            if is_urgent {
-                self.wait(WRITE_TIMEOUT);
-            }
+        if !self.enqueue(tracker, paths, false) {
+            return;
+        }
+        self.due = Instant::now() + if is_large { LARGE_FLEET_INTERVAL } else { INTERVAL };
+        if is_urgent {
+            self.saver.flush(WRITE_TIMEOUT);
+        } else {
+            self.saver.wake();
         }
     }
 
     /// Saves the last state when the monitor ends.
     pub fn save_last(&mut self, tracker: &Tracker, paths: &dyn Fn() -> SavedPaths) {
-        self.finish_write();
         // The next run continues the tracker's clock.
         self.saved = None;
-        if self.begin(tracker, paths, true) {
-            self.finish_write();
-        }
+        self.enqueue(tracker, paths, true);
+        self.saver.close_blocking(2 * WRITE_TIMEOUT);
     }
 
-    /// Starts a write, unless one is in progress or nothing has changed.
-    fn begin(&mut self, tracker: &Tracker, paths: &dyn Fn() -> SavedPaths, is_last: bool) -> bool {
-        if self.is_writing {
-            return false;
-        }
+    /// Makes the present state the next batch. Returns `false` if nothing has changed.
+    fn enqueue(
+        &mut self,
+        tracker: &Tracker,
+        paths: &dyn Fn() -> SavedPaths,
+        is_last: bool,
+    ) -> bool {
         let open = tracker.open();
         let paths = paths();
         let is_same = std::mem::replace(&mut self.revision, tracker.revision()) == self.revision;
         if is_same
             && !tracker.is_counting()
-            && self.unsaved.is_empty()
             && paths.is_empty()
             && self.saved.as_ref() == Some(&open)
         {
@@ -264,52 +344,14 @@ impl IncidentStorage {
         let outline = (!is_last).then(|| IncidentOutline::of(self.revision, &open));
         // Paths change with each ping, and the file must not keep the last of them.
         self.saved = paths.is_empty().then_some(open);
-        self.is_writing = self.writer.send(Batch {
-            register: tracker.register(),
-            open: OpenIncidents {
-                format: FILE.format,
-                written: Some(clock::realtime()),
-                incidents: tracker.save(),
-                paths,
-            },
-            outline,
-            ended: std::mem::take(&mut self.unsaved),
-        });
-        self.is_writing
+        let open = OpenIncidents {
+            format: FILE.format,
+            written: Some(clock::realtime()),
+            incidents: tracker.save(),
+            paths,
+        };
+        let batch = Batch { register: tracker.register(), open, outline };
+        self.queue.lock().batch = Some(batch);
+        true
     }
-
-    fn wait(&mut self, timeout: Duration) {
-        if self.is_writing
-            && let Ok(result) = threads::receive(&self.results, timeout)
-        {
-            self.record(result);
-        }
-    }
-
-    /// Waits for the write in progress, unless the disk hangs.
-    fn finish_write(&mut self) {
-        if self.is_writing
-            && let Some(result) = self.writer.receive(&self.results, WRITE_TIMEOUT)
-        {
-            self.record(result);
-        }
-    }
-
-    fn record(&mut self, result: Result<(), Vec<Arc<Incident>>>) {
-        self.is_writing = false;
-        if let Err(ended) = result {
-            self.saved = None;
-            self.due = self.due.min(Instant::now() + INTERVAL);
-            self.unsaved.splice(..0, ended);
-        }
-    }
-}
-
-/// Appends the ended incidents to the archive, and clears them.
-fn append_ended(folder: &Path, ended: &mut Vec<Arc<Incident>>, max_bytes: u64) -> io::Result<()> {
-    if !ended.is_empty() {
-        archive::append(folder, ended, max_bytes)?;
-        ended.clear();
-    }
-    Ok(())
 }

@@ -27,10 +27,9 @@ pub struct AddedTargets {
 }
 
 impl AddedTargets {
-    pub async fn read(folder: &Path) -> Self {
-        let read =
-            FILE.read_in_time(folder, |json| FILE.parse_json(&json, |saved: &Self| saved.format));
-        read.await.unwrap_or_default()
+    pub fn read(folder: &Path) -> Self {
+        let parse = |json: Vec<u8>| FILE.parse_json(&json, |saved: &Self| saved.format);
+        FILE.read(folder, parse).unwrap_or_default()
     }
 
     /// Adds the changes between two fleets; `None` if all counters must be saved instead.

@@ -39,7 +39,7 @@ pub use self::sessions::SessionSaver;
 use super::{SavedState, added::AddedTargets, by_this_clock};
 use crate::compat::SCHEDULED_PINGS;
 
-const FILE: SavedFile = SavedFile {
+pub(super) const FILE: SavedFile = SavedFile {
     name: "counters.gz",
     content: "counters",
     loss: "they start at 0",
@@ -89,11 +89,10 @@ impl Record<'_> {
 
 impl SavedCounters {
     /// Reads what an earlier run has saved in `folder`. A file that cannot be used is set aside.
-    pub async fn read(folder: &Path) -> Option<Self> {
-        let (saved, added) =
-            tokio::join!(FILE.read_in_time(folder, Self::parse), AddedTargets::read(folder));
-        let saved = saved?.with_newer_sessions(folder).await;
-        saved.with_targets(&added.targets)
+    pub(super) fn read(folder: &Path) -> Option<Self> {
+        let saved = FILE.read(folder, Self::parse);
+        let added = AddedTargets::read(folder);
+        saved?.with_newer_sessions(folder).with_targets(&added.targets)
     }
 
     /// Adds targets without counts.

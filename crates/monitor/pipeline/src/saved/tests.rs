@@ -89,7 +89,7 @@ impl Run {
     async fn after(folder: &Path, fleet: &Fleet) -> Self {
         let run = Self::new(fleet);
         let Exporter { live, metrics, .. } = &run.exporter;
-        let saved = SavedState::read(folder).await;
+        let (saved, _) = SavedState::read(folder).await;
         if let Some(verdicts) = &saved.verdicts {
             verdicts.restore_mass_failures(live);
         }
@@ -129,7 +129,7 @@ impl Run {
 #[tokio::test]
 async fn verdicts_survive_a_restart() {
     let folder = tempfile::tempdir().unwrap();
-    assert!(SavedVerdicts::read(folder.path()).await.is_none());
+    assert!(SavedVerdicts::read(folder.path()).is_none());
     let before = Run::new(&fleet(&["a", "b", "c", "d", "e"]));
     let since = clock::monotonic().saturating_sub(5 * SECOND);
     let [a, b, c] = [0, 1, 2].map(TargetIndex);
@@ -264,8 +264,8 @@ async fn sessions_survive_a_restart() {
     assert_eq!(sessions.epoch(services[1]), 9);
 }
 
-#[tokio::test]
-async fn file_of_another_version_is_set_aside() {
+#[test]
+fn file_of_another_version_is_set_aside() {
     let folder = tempfile::tempdir().unwrap();
     let fleet = fleet(&["a"]);
     Run::new(&fleet).save(folder.path());
@@ -273,15 +273,15 @@ async fn file_of_another_version_is_set_aside() {
     // What a killed run has not finished is removed.
     let unfinished = folder.path().join("counters.gz.17.new");
     fs::write(&unfinished, "").unwrap();
-    assert!(SavedCounters::read(folder.path()).await.is_some());
+    assert!(SavedCounters::read(folder.path()).is_some());
     assert!(!unfinished.exists());
     fs::copy(folder.path().join("verdicts.json.gz"), &file).unwrap();
-    assert!(SavedCounters::read(folder.path()).await.is_none());
+    assert!(SavedCounters::read(folder.path()).is_none());
     assert!(!file.exists() && file.with_extension("unusable").exists());
 
     let first = fs::read(file.with_extension("unusable")).unwrap();
     fs::write(&file, "damaged again").unwrap();
-    assert!(SavedCounters::read(folder.path()).await.is_none());
+    assert!(SavedCounters::read(folder.path()).is_none());
     assert_eq!(fs::read(file.with_extension("unusable")).unwrap(), first);
 }
 

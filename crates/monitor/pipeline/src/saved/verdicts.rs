@@ -25,7 +25,7 @@ use heartprobe_os::clock;
 use heartprobe_rows::{Observed, marks::union};
 use heartprobe_storage::{
     disk,
-    file::{self, ReadError, SavedFile},
+    file::{ReadError, SavedFile},
 };
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, verdict::State};
@@ -35,7 +35,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use self::names::MatchedName;
 use super::{SavedState, by_this_clock};
 
-const FILE: SavedFile = SavedFile {
+pub(super) const FILE: SavedFile = SavedFile {
     name: "verdicts.json.gz",
     content: "verdicts",
     loss: "all targets are pending until they are judged again",
@@ -84,8 +84,8 @@ impl<F: Fn() -> I, I: Iterator<Item = SavedTarget>> Serialize for LazyList<F> {
 
 impl SavedVerdicts {
     /// Reads what an earlier run has saved in `folder`, if that is not too long ago. A file that cannot be used is set aside.
-    pub async fn read(folder: &Path) -> Option<Self> {
-        let mut saved = FILE.read_in_time(folder, |content| Self::parse(&content)).await?;
+    pub(super) fn read(folder: &Path) -> Option<Self> {
+        let saved = FILE.read(folder, |content| Self::parse(&content))?;
         // The clock may have been set back.
         let age = Duration::from_nanos(clock::realtime().abs_diff(saved.time));
         if age >= MAX_AGE {
@@ -94,13 +94,12 @@ impl SavedVerdicts {
             );
             return None;
         }
-        saved.add_history(folder.join(history::FOLDER)).await;
         Some(saved)
     }
 
     /// Corrects the verdicts that changed after they were saved. A monitor that was killed could not save them again, but its
     /// history has every change.
-    async fn add_history(&mut self, folder: PathBuf) {
+    pub(super) async fn add_history(&mut self, folder: PathBuf) {
         let time = self.time / 1_000_000..u64::MAX;
         let find = move || history::find(&folder, u64::MAX, time, usize::MAX, |_| true);
 
@@ -209,7 +208,7 @@ impl SavedVerdicts {
             mass_failures: snapshot.mass_failures().to_vec(),
         };
         // All verdicts are read first. While a disk stalls, a target's number could be reused.
-        file::replace(&folder.join(FILE.name), &file::pack_json(&saved)?)
+        FILE.replace_json(folder, &saved)
     }
 
     /// Returns the saved targets that `fleet` lacks while their discovery source is unread, with times converted to this run's

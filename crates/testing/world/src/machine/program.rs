@@ -14,7 +14,7 @@ use heartprobe_history::{History, HistoryFolder};
 use heartprobe_incidents::text::Locale;
 use heartprobe_live::snapshot::Live;
 use heartprobe_os::simulation::SimulatedOs as _;
-use heartprobe_pipeline::{SavedState, StateSaver, log_changes};
+use heartprobe_pipeline::{SavedState, log_changes};
 use jiff::tz::TimeZone;
 use tokio::{
     sync::{mpsc, oneshot},
@@ -104,7 +104,7 @@ impl Program {
         let cluster = config.cluster.clone();
         let membership =
             cluster.map(|cluster| cluster.membership(Some(self.name.clone()))).transpose()?;
-        let saved = SavedState::read(&storage).await;
+        let (saved, state_files) = SavedState::read(&storage).await;
         let mut daemon = Daemon::start(config, file, membership, saved, &storage, features).await?;
         let zone = TimeZone::UTC;
         let url = format!("http://{}:9862", self.name);
@@ -116,9 +116,8 @@ impl Program {
         let path = storage.join(heartprobe_history::FOLDER);
         let folder = HistoryFolder { path, most: 100 << 20 };
         let history = History::start(live.clone(), &exporter.metrics, folder)?;
-        let saver = StateSaver { exporter, folder: storage, earlier: daemon.earlier_state() };
+        let saver = state_files.keep(exporter, daemon.earlier_state());
         let mut readers = JoinSet::new();
-        readers.spawn(saver.clone().run());
         readers.spawn(log_changes(live.clone()));
         tokio::select! {
             followed = daemon.follow(&mut self.reloads, None) => followed?,
@@ -127,7 +126,7 @@ impl Program {
 
         daemon.resign().await;
         readers.abort_all();
-        let _earlier = saver.earlier.upgrade();
+        let _earlier = daemon.earlier_state().upgrade();
         // Joining threads blocks, which the shared event loop cannot.
         let (done, stopped) = oneshot::channel();
         self.os.spawn(Box::new(move || {
@@ -137,7 +136,7 @@ impl Program {
             let _ = done.send(stopped);
         }));
         stopped.await??;
-        saver.save_last().await;
+        saver.close().await;
         Ok(())
     }
 }

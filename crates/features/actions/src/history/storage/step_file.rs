@@ -2,22 +2,29 @@
 //! the file is rewritten only after the log has dropped many of its lines.
 
 use std::{
-    fs::{self, File, Permissions},
+    fs::File,
     io::{self, BufRead as _, BufReader, BufWriter, Read as _, Write},
-    os::unix::fs::PermissionsExt as _,
     path::Path,
     sync::Arc,
 };
 
-use heartprobe_os::{files, simulation};
-use heartprobe_storage::{append::append_whole, damage::Damage, unread};
+use heartprobe_os::files;
+use heartprobe_storage::{
+    append::append_durably,
+    damage::Damage,
+    file::{self, StateFile},
+};
 
 use crate::board::{
     log::{ActionLog, MAX_RECORDS},
     record::ActionRecord,
 };
 
-pub const NAME: &str = "action-steps.jsonl";
+pub const FILE: StateFile = StateFile {
+    name: "action-steps.jsonl",
+    content: "steps of actions",
+    loss: "hosts and incidents may no longer show their earlier actions",
+};
 
 /// How many lines the file may have beyond the records of the log.
 pub const MAX_DROPPED: usize = MAX_RECORDS / 2;
@@ -37,15 +44,13 @@ pub struct StepFile {
 impl StepFile {
     /// Adds the readable records of the file to an empty log.
     pub fn read(folder: &Path, log: &ActionLog) -> Self {
-        let path = folder.join(NAME);
+        let path = folder.join(FILE.name);
         files::remove_unfinished(&path);
         match read_lines(&path, log) {
             Ok(lines) => Self { lines, newest: log.newest() },
             Err(error) if error.kind() == io::ErrorKind::NotFound => Self::default(),
             Err(error) => {
-                let _ = unread::set_aside(&path);
-                let path = path.display();
-                tracing::warn!(%path, "cannot read {path}: {error}; hosts and incidents may no longer show their earlier actions");
+                FILE.reject(&path, &error);
                 Self::default()
             }
         }
@@ -59,10 +64,10 @@ impl StepFile {
     /// numbers.
     pub fn save(&mut self, folder: &Path, records: &[(u64, Arc<ActionRecord>)]) -> io::Result<()> {
         let new = &records[records.partition_point(|(number, _)| *number <= self.newest)..];
-        let (path, Some(&(newest, _))) = (folder.join(NAME), new.last()) else {
+        let Some(&(newest, _)) = new.last() else {
             return Ok(());
         };
-        unread::check(&path)?;
+        let path = folder.join(FILE.name);
         let lines = self.lines.map(|lines| lines + new.len());
         let lines = lines.filter(|&lines| lines <= records.len() + MAX_DROPPED && path.exists());
         if lines.is_some() {
@@ -70,9 +75,7 @@ impl StepFile {
             self.lines = None;
             append(&path, new)?;
         } else {
-            fs::create_dir_all(folder)?;
-            files::replace_with(&path, |file| {
-                file.set_permissions(Permissions::from_mode(0o600))?;
+            file::replace_with(&path, &mut |file| {
                 write_lines(BufWriter::with_capacity(1 << 16, file), records)
             })?;
         }
@@ -95,7 +98,7 @@ fn read_lines(path: &Path, log: &ActionLog) -> io::Result<Option<usize>> {
         match serde_json::from_slice(&line) {
             Ok(record) => log.add(record),
             Err(_) if is_complete => {
-                Damage::found(path.to_owned(), "steps of actions");
+                Damage::found(path.to_owned(), FILE.content);
                 is_whole = false;
             }
             Err(_) => {}
@@ -110,11 +113,7 @@ fn read_lines(path: &Path, log: &ActionLog) -> io::Result<Option<usize>> {
 fn append(path: &Path, records: &[(u64, Arc<ActionRecord>)]) -> io::Result<()> {
     let mut bytes = Vec::new();
     write_lines(&mut bytes, records)?;
-    append_whole(path, &bytes)?;
-    match simulation::os() {
-        Some(os) => os.sync_file(),
-        None => File::open(path)?.sync_data(),
-    }
+    append_durably(path, &bytes)
 }
 
 fn write_lines(mut out: impl Write, records: &[(u64, Arc<ActionRecord>)]) -> io::Result<()> {

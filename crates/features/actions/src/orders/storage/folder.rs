@@ -1,42 +1,37 @@
-//! Reads and writes the files of rules. Both may block, so they run on threads of their own.
+//! Reads and writes the files of rules. Both may block, so they run on the thread of their saver.
 
 use std::{
     collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-use heartprobe_live::maintenance::{Hold, Maintenance};
-use heartprobe_os::{supervisor, threads};
+use heartprobe_live::maintenance::Hold;
+use heartprobe_os::threads;
 use heartprobe_storage::{
-    failure_log::{FailureLog, Messages},
-    file::{remove, replace},
-    unread,
+    Owner,
+    file::{StateFile, create_folder, remove, replace},
 };
 
-use super::hold::{decided, write_decision};
+use super::{hold::decided, rule_files::salvage};
 
-/// How often the files of the hold are polled.
-const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a disk that fails is tried again.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-const MESSAGES: Messages = Messages {
-    failure: "cannot write to",
-    advice: "trying again",
-    recovery: "the orders of actions are saved again",
+pub(super) const FOLDER: StateFile = StateFile {
+    name: "",
+    content: "progress of actions",
+    loss: "its rule may repeat what it did before",
 };
 
 /// The content of the files of rules, by name.
 pub(super) type Files = BTreeMap<Arc<str>, Vec<u8>>;
 
-#[derive(Debug, Default)]
-pub(super) struct StorageState {
-    /// The pending content by file name. Empty content removes the file.
-    changed: Mutex<Files>,
-    /// Dropped when all that is pending has been written, or has failed.
-    flushed: Mutex<Option<mpsc::Sender<()>>>,
-}
+/// The pending content by file name. Empty content removes the file.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ChangedFiles(Arc<Mutex<Files>>);
 
 pub(super) fn file(folder: &Path, name: &str) -> PathBuf {
     folder.join(format!("{name}.json"))
@@ -52,7 +47,7 @@ pub(super) fn later(name: &str) -> Arc<str> {
 pub(super) fn list_files(folder: &Path) -> io::Result<Vec<fs::DirEntry>> {
     use io::ErrorKind::{NotADirectory, NotFound, PermissionDenied};
 
-    let error = match fs::create_dir_all(folder).map(|()| fs::read_dir(folder)) {
+    let error = match create_folder(folder).map(|()| fs::read_dir(folder)) {
         // A wrong owner lasts, unlike the errors of a disk.
         Ok(Err(error)) if error.kind() == PermissionDenied => error,
         Ok(entries) => return entries?.collect(),
@@ -70,53 +65,59 @@ pub(super) fn list_files(folder: &Path) -> io::Result<Vec<fs::DirEntry>> {
     Ok(Vec::new())
 }
 
+/// What the last run has left.
+#[derive(Default)]
+pub(super) struct StoredFiles {
+    pub files: Files,
+    /// What was readable in the damaged files, which have been set aside.
+    pub salvaged: Files,
+    pub hold: Hold,
+}
+
 /// Reads the files of all rules. Blocks until their folder can be listed, so that it stays unread.
-pub(super) fn read_files(folder: &Path) -> Files {
+pub(super) fn read_files(folder: &Path) -> StoredFiles {
     let mut entries = list_files(folder).inspect_err(|error| {
         let path = folder.display();
         tracing::warn!(%path, "cannot list {path}: {error}; rules on verdicts wait until that succeeds");
     });
     while entries.is_err() {
-        threads::sleep(CHECK_INTERVAL);
+        threads::sleep(RETRY_INTERVAL);
         entries = list_files(folder);
     }
-    let files = entries.into_iter().flatten().filter_map(|entry| {
+    let mut stored = StoredFiles { hold: decided(folder), ..StoredFiles::default() };
+    for entry in entries.into_iter().flatten() {
         let path = entry.path();
         let name = entry.file_name();
-        let name = name.to_str()?;
+        let name = name.to_string_lossy();
         // A kill has left it. The files of the hold stay, because a command may be writing one.
         if name.contains(".json.") && path.extension().is_some_and(|suffix| suffix == "new") {
             let _ = fs::remove_file(&path);
         }
-        let name = name.strip_suffix(".json")?;
-        let content = fs::read(&path).inspect_err(|error| {
-            if error.kind() != io::ErrorKind::NotFound {
-                let _ = unread::set_aside(&path);
-                let path = path.display();
-                tracing::warn!(%path, "cannot read {path}: {error}; its rule starts without what it did before");
-            }
-        });
-        Some((name.into(), content.ok()?))
-    });
-    files.collect()
+        let Some(name) = name.strip_suffix(".json") else { continue };
+        let Some(content) = FOLDER.read(&path) else { continue };
+        if let Some((error, readable)) = salvage(name, &content) {
+            FOLDER.reject(&path, &error);
+            stored.salvaged.insert(name.into(), readable);
+        } else {
+            stored.files.insert(name.into(), content);
+        }
+    }
+    stored
 }
 
-impl StorageState {
-    pub(super) fn flushed(&self) -> MutexGuard<'_, Option<mpsc::Sender<()>>> {
-        self.flushed.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
+impl ChangedFiles {
     pub(super) fn changed(&self) -> MutexGuard<'_, Files> {
-        self.changed.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
 
-    /// Writes what has changed. What cannot be written is kept for the next time, unless it has changed again.
-    pub(super) fn write_changed(&self, folder: &Path) -> io::Result<()> {
-        let _flushed = self.flushed().take();
-        // The queue must stay in place until the stored orders have been merged into it.
-        if unread::late_in(folder).is_some() {
-            return Ok(());
-        }
+impl Owner for ChangedFiles {
+    type Stored = StoredFiles;
+
+    const IS_URGENT: bool = true;
+
+    /// What cannot be written is kept for the next time, unless it has changed again.
+    fn save(&mut self, folder: &Path, _is_last: bool) -> io::Result<()> {
         let changed = std::mem::take(&mut *self.changed());
         let mut result = Ok(());
         // Finished orders must reach `RULE.later.json` before they leave `RULE.json`.
@@ -138,46 +139,24 @@ impl StorageState {
         result
     }
 
-    /// Writes what has changed, and follows whether actions are held, until the storage is closed.
-    pub(super) fn follow(
-        &self,
-        folder: &Path,
-        maintenance: &Maintenance,
-        woken: &mpsc::Receiver<()>,
-    ) {
-        let failures = FailureLog::new(&MESSAGES);
-        let mut saved = Hold::default();
-        loop {
-            let is_closed = supervisor::receive(woken, CHECK_INTERVAL)
-                == Err(mpsc::RecvTimeoutError::Disconnected);
-            failures.record(folder, &self.write_changed(folder));
-            let own = decided(folder);
-            maintenance.set_hold(own);
-            let hold = maintenance.hold();
-            // The operator of another monitor has decided. If it cannot be written, it is tried again.
-            if hold != own && hold != saved && write_decision(folder, hold).is_ok() {
-                saved = hold;
-            }
-            if is_closed {
-                return;
-            }
-        }
+    fn pause(&self, _took: Duration) -> Duration {
+        RETRY_INTERVAL
     }
 }
 
 #[test]
 fn finished_orders_stay_in_the_main_file_until_the_second_one_has_them() {
     let storage = tempfile::tempdir().unwrap();
-    let state = StorageState::default();
+    let mut state = ChangedFiles::default();
     let folder = storage.path();
     let [main, later] = ["page", "page.later"].map(|name| file(folder, name));
     fs::write(&main, "finished").unwrap();
     fs::create_dir(&later).unwrap();
     let moved = [("page", Vec::new()), ("page.later", b"finished".to_vec())];
     state.changed().extend(moved.map(|(name, content)| (name.into(), content)));
-    state.write_changed(folder).unwrap_err();
+    state.save(folder, false).unwrap_err();
     assert!(main.exists());
     fs::remove_dir(&later).unwrap();
-    state.write_changed(folder).unwrap();
+    state.save(folder, false).unwrap();
     assert!(!main.exists() && later.is_file());
 }

@@ -3,15 +3,25 @@
 use std::{
     fs, io,
     path::Path,
+    sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
 
-use heartprobe_live::maintenance::Hold;
+use heartprobe_live::maintenance::{Hold, Maintenance};
 use heartprobe_os::files::replace_with;
+use heartprobe_storage::{
+    Owner, Saver,
+    file::{self, StateFile},
+};
 
 /// The modification times of these two files record the hold. The newer file wins.
 pub(super) const HELD: &str = "held";
 const RESUMED: &str = "resumed";
+
+const FILE: StateFile = StateFile { name: HELD, content: "hold", loss: "actions go on" };
+
+/// How often the files are polled, because a command may write them.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Holds all actions of the monitor that keeps its state in `folder`, and of its cluster, or lets them go on. Returns whether
 /// they are held now.
@@ -21,18 +31,43 @@ const RESUMED: &str = "resumed";
 pub fn hold(folder: &Path, is_held: bool) -> io::Result<bool> {
     let folder = folder.join("actions");
     write_decision(&folder, decided(&folder).followed_by(is_held))?;
+    file::sync_folder(&folder)?;
     Ok(decided(&folder).is_held)
 }
 
-/// Writes what was decided about all actions of the monitor that keeps its state in `folder`.
-///
-/// # Errors
-/// As [`hold`].
-pub(crate) fn save_hold(folder: &Path, hold: Hold) -> io::Result<()> {
-    let folder = folder.join("actions");
-    // Without any actions it does not exist yet.
-    fs::create_dir_all(&folder)?;
-    write_decision(&folder, hold)
+/// Keeps the hold of the monitor and the one in its storage `folder` the same. The later one wins.
+pub(crate) fn keep_hold(folder: &Path, maintenance: Arc<Maintenance>) -> Saver {
+    let hold = HoldFiles { maintenance, saved: Hold::default() };
+    Saver::open(FILE, &folder.join("actions"), |_| ()).keep(hold)
+}
+
+struct HoldFiles {
+    maintenance: Arc<Maintenance>,
+    /// The last one that was written. Some file systems round the time of a file.
+    saved: Hold,
+}
+
+impl Owner for HoldFiles {
+    type Stored = ();
+
+    const IS_URGENT: bool = true;
+
+    fn save(&mut self, folder: &Path, _is_last: bool) -> io::Result<()> {
+        let stored = decided(folder);
+        self.maintenance.set_hold(stored);
+        let hold = self.maintenance.hold();
+        if hold != stored && hold != self.saved {
+            // Without any actions it does not exist yet.
+            file::create_folder(folder)?;
+            write_decision(folder, hold)?;
+            self.saved = hold;
+        }
+        Ok(())
+    }
+
+    fn pause(&self, _took: Duration) -> Duration {
+        CHECK_INTERVAL
+    }
 }
 
 /// The file may belong to root, who has held actions before: so it is replaced, not changed.

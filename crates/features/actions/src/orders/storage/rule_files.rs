@@ -23,8 +23,8 @@ pub(super) struct LaterFile {
     finished: HashSet<String>,
     /// The subjects of its unfinished orders. Copies in `RULE.json` hide these while they last.
     unfinished: Vec<Subject>,
-    /// Whether its content is known, and wholly readable.
-    is_intact: bool,
+    /// Whether its content is known.
+    is_known: bool,
 }
 
 /// An object, because a bare list would be taken for the orders of a removed rule.
@@ -45,13 +45,13 @@ impl LaterFile {
         let lasts = |subject: &Subject| main.iter().any(|one| one.newest.subject() == *subject);
         let is_obsolete =
             !self.unfinished.iter().all(lasts) || finished.is_empty() && !self.finished.is_empty();
-        if self.is_intact && !is_obsolete && recent.len() <= MAX_RECENT {
+        if self.is_known && !is_obsolete && recent.len() <= MAX_RECENT {
             main.extend(recent);
             return (encode_main(&main), None);
         }
         self.finished = finished.iter().map(|orders| orders.newest.id.clone()).collect();
         self.unfinished.clear();
-        self.is_intact = true;
+        self.is_known = true;
         let orders: Vec<_> = finished.into_iter().map(to_stored).collect();
         let content = (!orders.is_empty()).then(|| encode(&LaterContent { orders }));
         (encode_main(&main), Some(content.unwrap_or_default()))
@@ -94,28 +94,41 @@ pub(super) struct StoredOrders {
     /// The long finished ones first, because those are the first to be evicted.
     pub orders: Vec<TargetOrders>,
     pub later: LaterFile,
-    /// Why some orders are missing.
-    pub failure: Option<serde_json::Error>,
 }
 
 impl StoredOrders {
     pub fn parse(main: Option<&[u8]>, later: Option<&[u8]>) -> Self {
-        let mut failure = None;
-        let mut orders = parse_file(later, &mut failure);
+        let mut orders = parse_file(later, &mut None);
         let (finished, unfinished): (Vec<_>, Vec<_>) =
             orders.iter().partition(|orders| orders.is_done());
         let later = LaterFile {
             finished: finished.iter().map(|orders| orders.newest.id.clone()).collect(),
             unfinished: unfinished.iter().map(|orders| orders.newest.subject()).collect(),
-            is_intact: failure.is_none(),
+            is_known: true,
         };
-        let main = parse_file(main, &mut failure);
+        let main = parse_file(main, &mut None);
         // A host keeps its old end in the second file while it fails again.
         let current: HashSet<_> = main.iter().map(|orders| orders.newest.subject()).collect();
         orders.retain(|orders| !current.contains(&orders.newest.subject()));
         orders.extend(main);
-        Self { orders, later, failure }
+        Self { orders, later }
     }
+}
+
+/// If the file with this name is damaged, returns why, and the content with its readable orders.
+/// The monitor never writes an empty file, so that is damage too.
+pub(super) fn salvage(name: &str, text: &[u8]) -> Option<(serde_json::Error, Vec<u8>)> {
+    let mut failure = None;
+    let orders = parse_file(Some(text), &mut failure);
+    let failure = failure?;
+    let content = if orders.is_empty() {
+        Vec::new()
+    } else if name.strip_suffix(".later").is_some() {
+        encode(&LaterContent { orders })
+    } else {
+        encode(&orders)
+    };
+    Some((failure, content))
 }
 
 /// Returns the readable orders of a file.

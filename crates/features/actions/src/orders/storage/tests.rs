@@ -1,12 +1,15 @@
 use std::{
     collections::VecDeque,
-    fs, thread,
+    fs,
+    sync::mpsc,
+    thread,
     time::{Instant, SystemTime},
 };
 
 use heartprobe_fleet::TargetId;
 use heartprobe_incidents::IncidentKind::{Certificate, Down, Unwatched};
-use heartprobe_live::events::Subject;
+use heartprobe_live::{events::Subject, maintenance::Hold};
+use heartprobe_storage::Owner as _;
 
 use super::{
     folder::{file, list_files},
@@ -19,8 +22,9 @@ use crate::{ActionEvent, ActionPhase, orders::topic};
 #[test]
 fn orders_and_suspension_are_saved() {
     let folder = tempfile::tempdir().unwrap();
-    let open = || ActionStorage::open(folder.path(), Arc::default()).unwrap();
+    let open = || ActionStorage::open(folder.path(), Arc::default());
     let storage = open();
+    let _hold = keep_hold(folder.path(), storage.maintenance.clone());
     assert!(!storage.is_held() && storage.read("drain").is_none());
     let until = |condition: &dyn Fn() -> bool| {
         let start = Instant::now();
@@ -38,27 +42,30 @@ fn orders_and_suspension_are_saved() {
     assert_eq!(again.read("drain").unwrap(), b"[]");
     hold(folder.path(), false).unwrap();
     hold(folder.path(), false).unwrap();
-    until(&|| !again.is_held());
+    until(&|| !storage.is_held());
 }
 
 #[test]
 fn unreadable_order_spoils_no_other() {
     let orders = [Down, Certificate, Unwatched].map(topic::tests::orders);
     let folder = tempfile::tempdir().unwrap();
-    let open = || ActionStorage::open(folder.path(), Arc::default()).unwrap();
+    let open = || ActionStorage::open(folder.path(), Arc::default());
     open().write_orders("page".into(), &orders);
     let actions = folder.path().join("actions");
     assert_eq!(removed(&actions, |_| false), [("page".into(), orders.to_vec())]);
     let file = file(&actions, "page");
     let text = fs::read_to_string(&file).unwrap();
     fs::write(file, text.replacen('[', r#"[{"newest": "later"},"#, 1)).unwrap();
-    assert_eq!(open().read_orders("page"), orders);
+    for _ in 0..2 {
+        assert_eq!(open().read_orders("page"), orders);
+    }
+    assert!(actions.join("page.unusable").exists() && !actions.join("page.2.unusable").exists());
 }
 
 #[test]
 fn unfinished_order_that_0_10_0_left_in_the_second_file_continues_and_ends() {
     let folder = tempfile::tempdir().unwrap();
-    let open = || ActionStorage::open(folder.path(), Arc::default()).unwrap();
+    let open = || ActionStorage::open(folder.path(), Arc::default());
     let mut orders = [topic::tests::orders(Unwatched)];
     let content = serde_json::json!({"orders": orders});
     open().write("page.later".into(), content.to_string().into());
@@ -112,21 +119,20 @@ fn new_decision_beats_a_file_from_the_future() {
     assert!(!hold(folder.path(), false).unwrap());
 }
 
-#[tokio::test]
-async fn orders_that_were_queued_while_the_folder_was_unread_replace_no_stored_ones() {
+#[test]
+fn orders_that_were_queued_while_the_folder_was_unread_replace_no_stored_ones() {
     let folder = tempfile::tempdir().unwrap();
-    let mut storage = ActionStorage::open(folder.path(), Arc::default()).unwrap();
     let actions = folder.path().join("actions");
+    fs::create_dir(&actions).unwrap();
     for name in ["page", "removed"] {
-        fs::write(file(&actions, name), "old").unwrap();
+        fs::write(file(&actions, name), "[]").unwrap();
     }
-    let stored = read_files(&actions);
     let (disk, answer) = mpsc::channel::<()>();
-    let read = move || {
+    let read = move |folder: &Path| {
         let _ = answer.recv();
-        (stored, Hold::default())
+        read_files(folder)
     };
-    storage.reading = Reading::start(vec![actions.clone()], read).await;
+    let mut storage = ActionStorage::new(Saver::open(FOLDER, &actions, read), Arc::default());
     storage.write("page".into(), b"new".to_vec());
     storage.write("removed".into(), Vec::new());
     drop(disk);
@@ -136,13 +142,13 @@ async fn orders_that_were_queued_while_the_folder_was_unread_replace_no_stored_o
     };
     let start = Instant::now();
     let content = |name| fs::read_to_string(file(&actions, name)).unwrap();
-    while content("page") == "old" {
+    while content("page") == "[]" {
         assert!(start.elapsed() < Duration::from_secs(20));
         storage.finish_reading(merge);
         thread::yield_now();
     }
     drop(storage);
-    assert_eq!(["page", "removed"].map(content), ["old new", "old"]);
+    assert_eq!(["page", "removed"].map(content), ["[] new", "[]"]);
 }
 
 #[test]
@@ -162,17 +168,17 @@ fn folder_that_cannot_be_listed_is_not_empty() {
 #[test]
 fn failed_write_is_repeated() {
     let folder = tempfile::tempdir().unwrap();
-    let state = StorageState::default();
+    let mut state = ChangedFiles::default();
     let obstacle = file(folder.path(), "drain");
     fs::create_dir(&obstacle).unwrap();
     state.changed().insert("drain".into(), b"[]".to_vec());
-    state.write_changed(folder.path()).unwrap_err();
+    state.save(folder.path(), false).unwrap_err();
     fs::remove_dir(&obstacle).unwrap();
-    state.write_changed(folder.path()).unwrap();
+    state.save(folder.path(), false).unwrap();
     assert_eq!(fs::read(&obstacle).unwrap(), b"[]");
     for _ in 0..2 {
         state.changed().insert("drain".into(), Vec::new());
-        state.write_changed(folder.path()).unwrap();
+        state.save(folder.path(), false).unwrap();
         assert!(!obstacle.exists());
     }
     assert!(state.changed().is_empty());
@@ -191,7 +197,7 @@ fn finished_orders_are_rewritten_only_in_batches_and_none_is_lost() {
     use super::rule_files::MAX_RECENT;
 
     let folder = tempfile::tempdir().unwrap();
-    let open = || ActionStorage::open(folder.path(), Arc::default()).unwrap();
+    let open = || ActionStorage::open(folder.path(), Arc::default());
     let mut orders: Vec<_> = (0..100).map(|host| delivered(host, ActionPhase::End, 0)).collect();
     // So 0.9.0 leaves them.
     open().write("drain".into(), serde_json::to_vec(&orders).unwrap());
@@ -236,7 +242,7 @@ fn finished_order_keeps_only_what_ends_its_alert() {
     newest.incident.as_mut().unwrap().output = Some("a long output".into());
     let orders = serde_json::json!({"newest": newest, "waiting": []});
     let folder = tempfile::tempdir().unwrap();
-    let storage = ActionStorage::open(folder.path(), Arc::default()).unwrap();
+    let storage = ActionStorage::open(folder.path(), Arc::default());
     storage.write_orders("page".into(), &[serde_json::from_value(orders).unwrap()]);
     let stored = storage.read_orders("page");
     assert!(stored[0].is_final());
@@ -246,14 +252,13 @@ fn finished_order_keeps_only_what_ends_its_alert() {
 #[test]
 fn files_of_a_removed_rule_stay_only_if_it_has_something_to_end() {
     let folder = tempfile::tempdir().unwrap();
-    let storage = ActionStorage::open(folder.path(), Arc::default()).unwrap();
+    let storage = ActionStorage::open(folder.path(), Arc::default());
     let [start, end] = [ActionPhase::Start, ActionPhase::End].map(|step| [delivered(0, step, 0)]);
     for (name, orders) in [("finished", &end), ("kept", &end), ("unfinished", &start)] {
         storage.write_orders(name.into(), orders);
     }
-    storage.write("unreadable".into(), b"[7]".to_vec());
     storage.remove_finished_rules(&[ActionRule::pager("kept").into()]);
     let files = storage.files();
     let names: Vec<_> = files.keys().map(|name| &**name).collect();
-    assert_eq!(names, ["kept.later", "unfinished", "unreadable"]);
+    assert_eq!(names, ["kept.later", "unfinished"]);
 }

@@ -116,8 +116,6 @@ impl Reader {
         let wanted = lock(&self.wanted).clone();
         self.set_files(&wanted, &[]);
         self.metrics.files.set_emptied(wanted.group(), self.id, Vec::new());
-        // Only now has this thread saved its last list.
-        self.saved.remove_unfollowed();
     }
 
     /// Sets which files there are, and forgets those that are gone.
@@ -180,7 +178,7 @@ impl Reader {
         self.report_emptied(wanted);
         self.saved.keep(wanted, &files);
         for (file, text) in new {
-            self.saved.save(wanted, &file, &text);
+            self.saved.save(wanted, &file, text);
         }
     }
 

@@ -12,11 +12,11 @@ use heartprobe_storage::{
 use super::{FILE, OpenIncidents};
 
 /// A newer version of [`FILE`], with the same [`IncidentOutline`].
-const NEWER: Supplement = Supplement { name: "open-newer", most_bytes: FILE.most_bytes };
+const NEWER: Supplement = Supplement { name: "open-newer", base: &FILE };
 
 /// What decides about pages. Every change of it replaces the file, so that a damaged supplement
 /// costs only figures.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IncidentOutline {
     revision: u64,
     /// The id, severity, wave and number of affected hosts of each incident.

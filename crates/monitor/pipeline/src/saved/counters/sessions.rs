@@ -14,17 +14,14 @@ use std::{
 use heartprobe_fleet::Fleet;
 use heartprobe_live::{exposition::Exporter, snapshot::Live};
 use heartprobe_os::clock;
-use heartprobe_storage::{
-    reading::Reading,
-    supplement::{Supplement, SupplementWriter},
-};
+use heartprobe_storage::supplement::{Supplement, SupplementWriter};
 
 use super::{
     FILE, Record, SavedCounters, SavedState,
     writer::{RecordWriter, service_records},
 };
 
-pub(super) const FILES: Supplement = Supplement { name: "sessions", most_bytes: FILE.most_bytes };
+pub(super) const FILES: Supplement = Supplement { name: "sessions", base: &FILE };
 
 /// Saves only the sessions where that is enough, and otherwise all counters.
 #[derive(Default)]
@@ -82,15 +79,12 @@ fn write(live: &Live, fleet: &Fleet, file: &mut dyn Write) -> io::Result<()> {
 
 impl SavedCounters {
     /// Takes in the sessions that a killed monitor has saved after these counters.
-    pub(super) async fn with_newer_sessions(self, folder: &Path) -> Self {
+    pub(super) fn with_newer_sessions(self, folder: &Path) -> Self {
         let Some(Record::Start { time, is_complete: false, .. }) = self.records().flatten().next()
         else {
             return self;
         };
-        let paths = FILES.paths(folder);
-        let folder = folder.to_owned();
-        let reading = Reading::start(paths.into(), move || FILES.read(&folder, time));
-        let sessions = reading.await.in_time().flatten();
+        let sessions = FILES.read(folder, time);
         let merged = sessions.and_then(|sessions| self.merge(&sessions));
         merged.or_else(|| self.without_silences()).unwrap_or(self)
     }

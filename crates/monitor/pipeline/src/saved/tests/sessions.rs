@@ -67,7 +67,7 @@ async fn sessions_of_an_unread_list_are_carried_over() {
     let first = Run::new(&fleet(&["a", "z"]));
     first.beat(1, 7, clock::monotonic());
     first.save(folder);
-    let earlier = SavedState::read(folder).await;
+    let (earlier, _) = SavedState::read(folder).await;
     let mut without_z = fleet(&["a"]);
     without_z.unread =
         Arc::new([UnreadList { group: "b".into(), source: "b.json".into(), is_loading: true }]);
