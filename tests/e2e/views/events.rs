@@ -100,7 +100,7 @@ fn failing_disk_affects_only_the_history() {
     let events = folder.path().join("events");
     fs::write(&events, "no folder").unwrap();
     let daemon = Daemon::run_in(folder, &net.monitor, &fleet(&[DEAD]));
-    daemon.until_logged("events are not recorded");
+    daemon.until_logged("cannot save the events");
     daemon.until_state(DEAD, State::Dead);
     let list = ask(&net, &["events"]);
     assert!(list.contains("critical -> dead"), "from memory: {list}");
@@ -108,7 +108,7 @@ fn failing_disk_affects_only_the_history() {
     daemon.until("events are recorded again", NOTED, |scrape| {
         scrape.count("heartprobe_events_recorded_timestamp_seconds", &[]) > Some(0)
     });
-    daemon.logged_once("events are not recorded");
+    daemon.logged_once("cannot save the events");
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn outage_during_a_full_disk_never_counts_as_uptime() {
     racks.kill(RACK);
     daemon.until_targets(126, "dead", 4 * NOTED);
     let dead = Instant::now();
-    daemon.until_logged("events are not recorded");
+    daemon.until_logged("cannot save the events");
     // The outage spans several attempts to write.
     thread::sleep(2 * NOTED);
     let outage = dead.elapsed();

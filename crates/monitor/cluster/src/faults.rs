@@ -32,8 +32,6 @@ const MAX_CARRIED: usize = 48 << 10;
 /// The part of a monitor that fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FaultSource {
-    /// Events cannot be recorded.
-    History,
     /// Some state cannot be saved.
     UnsavedState,
     /// Stored state is damaged or missing.
@@ -74,7 +72,7 @@ impl FaultSource {
     /// Returns the cause in the scope of the incident.
     pub const fn cause(self) -> &'static str {
         match self {
-            Self::History | Self::UnsavedState | Self::LostState => "storage",
+            Self::UnsavedState | Self::LostState => "storage",
             Self::Discovery => "discovery",
             Self::EmptyGroup => "empty",
             Self::Lists => "lists",
@@ -316,10 +314,10 @@ mod tests {
             }
             receiver.all(clock::monotonic())
         };
-        sender.set(FaultSource::History, Some("disk full".into()));
+        sender.set(FaultSource::UnsavedState, Some("disk full".into()));
         assert_eq!(exchange()[0].cause, "storage");
         assert_eq!(receiver.all(clock::monotonic() + 2 * VALID), []);
-        sender.set(FaultSource::History, None);
+        sender.set(FaultSource::UnsavedState, None);
         assert_eq!(exchange(), []);
     }
 

@@ -13,7 +13,6 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_cluster::faults::{FaultSource, Faults};
 use heartprobe_fleet::{Fleet, Origin};
 use heartprobe_live::{
     events::{Subject, restates},
@@ -26,6 +25,7 @@ use heartprobe_os::{
     supervisor::{self, Duty},
     threads,
 };
+use heartprobe_storage::faults::WriteStatus;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, verdict::State};
 use prometheus::IntGauge;
@@ -104,6 +104,7 @@ impl History {
             setting: board.clock.read(),
             board,
             live,
+            status: WriteStatus::new(folder.path.clone(), "events"),
             folder,
             recorded: metrics.events_recorded(),
             are_new_recorded: false,
@@ -146,6 +147,7 @@ struct Recorder {
     /// The setting of the clock by which the file is written. A step takes effect only together with a [`Record::Start`].
     setting: ClockSetting,
     folder: HistoryFolder,
+    status: WriteStatus,
     /// Until when all changes are on disk, Unix time.
     recorded: IntGauge,
     /// Whether the targets and services that are new since the last run have been recorded.
@@ -164,27 +166,14 @@ impl Recorder {
                 return;
             }
         }
-        let mut is_logged = false;
-        while let Err(error) = self.record(&mut is_logged).await {
+        while let Err(error) = self.record().await {
             self.board.has_begun.store(false, Relaxed);
             self.board.is_starting.store(false, Release);
-            let folder = self.folder.path.display();
-            self.set_fault(Some(format!("cannot record events in {folder}: {error}")));
-            if !std::mem::replace(&mut is_logged, true) {
-                tracing::warn!(
-                    "events are not recorded in {}: {error}; the history will have a gap. Choose another folder with --storage.path",
-                    self.folder.path.display()
-                );
-            }
+            self.status.fail(&error);
             if self.is_closed_within(RETRY_INTERVAL).await {
                 return;
             }
         }
-    }
-
-    fn set_fault(&self, text: Option<String>) {
-        let faults = self.live.extensions.board::<Faults>();
-        faults.set(FaultSource::History, text);
     }
 
     async fn is_closed_within(&mut self, time: Duration) -> bool {
@@ -192,7 +181,7 @@ impl Recorder {
     }
 
     /// Records changes until the history is closed.
-    async fn record(&mut self, is_logged: &mut bool) -> io::Result<()> {
+    async fn record(&mut self) -> io::Result<()> {
         let folder = self.folder.clone();
         let clock = &self.board.clock;
         let (mut writer, known_until) =
@@ -223,9 +212,7 @@ impl Recorder {
             writer.mark_complete(complete)?;
             self.recorded.set((complete / 1_000) as i64);
             supervisor::progress();
-            if std::mem::take(is_logged) {
-                self.set_fault(None);
-            }
+            self.status.succeed();
             if self.closed.has_changed().is_err() && missing.is_none() {
                 return Ok(());
             }
