@@ -79,6 +79,12 @@ impl Tracker {
         Self { stages: Stages::new(inventory, due, ledger), last: None, last_times }
     }
 
+    /// Returns the incidents of the last run as ended, if they are read too late to continue. The
+    /// outages that last have new ones by then.
+    pub fn end_late(&self, saved: SavedIncidents, step: &Step<'_>) -> Vec<Arc<Incident>> {
+        self.stages.ledger.end_untracked(saved.restore().0, step)
+    }
+
     /// Returns the open incidents, the oldest first. One that has not changed is the same
     /// allocation as before.
     pub fn open(&self) -> Vec<Arc<Incident>> {

@@ -9,6 +9,7 @@
 //!
 //! If the disk is slow at the start, the thread waits for the incidents of the last run, because a
 //! running tracker cannot take them in. That wait is limited, or a dead disk would hide outages.
+//! Incidents that are read later still go into the history, as ended.
 
 mod changes;
 mod delays;
@@ -128,6 +129,8 @@ struct IncidentDriver {
     last_full_read: Instant,
     started: Instant,
     has_judged: bool,
+    /// Whether there was a last run, whose hosts may be unknown.
+    has_lost_past: bool,
 }
 
 impl IncidentDriver {
@@ -143,7 +146,7 @@ impl IncidentDriver {
         let board = &live.incidents;
         let (earlier, mut storage) =
             reading.map(|reading| reading.finish(board.max_archive_bytes.clone())).unzip();
-        let EarlierIncidents { open, ended } = earlier.unwrap_or_default();
+        let EarlierIncidents { open, is_unread, ended } = earlier.unwrap_or_default();
         let has_state = open.is_some();
         let (saved, paths) = open.map(|open| (open.incidents, open.paths)).unzip();
         let ids = ended.iter().map(|incident| incident.headline.id.clone());
@@ -159,6 +162,7 @@ impl IncidentDriver {
             clock::unix_millis(),
         );
         Self {
+            has_lost_past: is_unread || folder.as_deref().and_then(faults::lost).is_some(),
             unwatched: Unwatched::new(metrics.clone(), cluster.clone()),
             live,
             metrics,
@@ -275,6 +279,7 @@ impl IncidentDriver {
             time,
             self.started.elapsed(),
         );
+        view.has_lost_past = self.has_lost_past;
         self.report_storage();
         // Before the findings are read, which lack the content of such a file.
         view.unread_kinds = self.unread_kinds();
@@ -294,14 +299,9 @@ impl IncidentDriver {
             view.find_changes(&mut self.finder, &changed);
         }
         let revision = self.tracker.revision();
-        let mut changes = self.tracker.step(&Step {
-            view: &view,
-            settings: &settings,
-            now,
-            time,
-            role,
-            peers: &board.peers(now),
-        });
+        let peers = board.peers(now);
+        let step = Step { view: &view, settings: &settings, now, time, role, peers: &peers };
+        let mut changes = self.tracker.step(&step);
         board.keep_domains_of(view.fleet());
         board.add_missed(&self.tracker.open(), &mut changes.ended);
         // The file tells the next run that the hosts have been judged.
@@ -312,6 +312,7 @@ impl IncidentDriver {
             storage.save(&self.tracker, &changes, view.fleet().is_large(), &|| {
                 self.gray.save(&self.live, time)
             });
+            changes.ended.extend(storage.end_late(|late| self.tracker.end_late(late, &step)));
         }
         log(&changes);
         if self.tracker.revision() != revision {

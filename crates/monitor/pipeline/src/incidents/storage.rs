@@ -75,6 +75,8 @@ impl OpenIncidents {
 #[derive(Default)]
 pub struct EarlierIncidents {
     pub open: Option<OpenIncidents>,
+    /// Whether the disk has yet to return the open ones, and the register.
+    pub is_unread: bool,
     /// The last ones that ended, the oldest first.
     pub ended: Vec<Arc<Incident>>,
 }
@@ -175,6 +177,7 @@ impl IncidentReading {
             due: Instant::now() + INTERVAL,
         };
         let earlier = EarlierIncidents {
+            is_unread: self.open_result.is_none(),
             open: self.open_result.flatten(),
             ended: self.ended_result.unwrap_or_default(),
         };

@@ -63,6 +63,8 @@ pub struct LiveView<'a> {
     uptime: Duration,
     /// The kinds of findings whose stored file is still being read.
     pub unread_kinds: Vec<IncidentKind>,
+    /// Whether there was a last run, whose hosts may be unknown.
+    pub has_lost_past: bool,
 }
 
 impl<'a> LiveView<'a> {
@@ -79,6 +81,7 @@ impl<'a> LiveView<'a> {
             disputed: overview.disputed_targets(),
             changed: None,
             unread_kinds: Vec::new(),
+            has_lost_past: false,
             outages: live.extensions.board(),
             page_urls: live.extensions.board(),
             obstacles: live.extensions.board(),
@@ -270,10 +273,14 @@ impl FleetView for LiveView<'_> {
     }
 
     fn new_hosts(&self) -> Option<Vec<TargetIndex>> {
-        // With shards, the last run knew only its own.
-        let new = self.live.last_run.new_targets.get();
-        let new = new.filter(|_| self.live.shared.get().is_none())?.iter();
-        Some(new.filter_map(|id| self.overview.fleet.find(id)).collect())
+        match self.live.last_run.new_targets.get() {
+            // With shards, the last run knew only its own.
+            Some(new) if self.live.shared.get().is_none() => {
+                Some(new.iter().filter_map(|id| self.overview.fleet.find(id)).collect())
+            }
+            // Any host may have answered in the last run.
+            _ => self.has_lost_past.then(Vec::new),
+        }
     }
 
     fn has_answered(&self, host: TargetIndex) -> bool {

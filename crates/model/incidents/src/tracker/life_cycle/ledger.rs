@@ -272,6 +272,28 @@ impl Ledger {
         Changes { opened, ended: std::mem::take(&mut self.ending) }
     }
 
+    /// Ends incidents of the last run that this one has never tracked, unless some monitor knows them.
+    pub fn end_untracked(&self, mut all: Vec<OpenIncident>, step: &Step<'_>) -> Vec<Arc<Incident>> {
+        let open = self.open.iter().map(OpenIncident::headline).chain(step.peers);
+        let known: HashSet<_> = open.map(|headline| &headline.id).chain(&self.ended).collect();
+        all.retain(|open| !known.contains(&open.headline().id));
+        let end = |open: OpenIncident| {
+            let affected = open.incident.affected;
+            let mut incident = Arc::unwrap_or_clone(open.incident);
+            incident.headline.ended = Some(step.time);
+            incident.recovered.get_or_insert(step.time.max(incident.headline.opened));
+            incident.affected = 0;
+            incident.keys = Arc::default();
+            if affected > 0 {
+                incident.withdrawn = (incident.withdrawn + affected).min(incident.peak);
+                incident.summary +=
+                    "; no recovery was seen, because the disk was slow at a restart";
+            }
+            Arc::new(incident)
+        };
+        all.into_iter().map(end).collect()
+    }
+
     fn end(&mut self, open: OpenIncident, time: u64) {
         self.ended.push_back(open.headline().id.clone());
         self.ended.drain(..self.ended.len().saturating_sub(REMEMBERED));
