@@ -162,6 +162,11 @@ pub trait FleetView {
         None
     }
 
+    /// Returns whether those faults are lost for good, and not merely unread.
+    fn has_lost_findings(&self, _kind: IncidentKind) -> bool {
+        false
+    }
+
     /// Returns what the mesh has found; `None` if the mesh is off.
     fn mesh(&self) -> Option<Arc<MeshFindings>> {
         None

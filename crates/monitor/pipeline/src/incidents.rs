@@ -37,7 +37,7 @@ use heartprobe_cluster::{
 };
 use heartprobe_feature::worker::Worker;
 use heartprobe_incidents::{
-    Changes, FleetView as _, IncidentKind, Role, Severity, Step, Tracker, text::Locale,
+    Changes, FleetView as _, Incident, IncidentKind, Role, Severity, Step, Tracker, text::Locale,
 };
 use heartprobe_live::{incidents::archive, parent_windows::CutBoard, snapshot::Live};
 use heartprobe_metrics::{MonitorMetrics, Unfit};
@@ -77,9 +77,12 @@ const LARGE_FLEET_FULL_READ_INTERVAL: Duration = Duration::from_mins(1);
 /// How long a stop waits for the last step. Without that step, the next run continues with incidents that are a few seconds older.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The files in which features keep the faults behind their findings.
-const FINDING_FILES: [(IncidentKind, &str); 2] =
-    [(IncidentKind::Job, "jobs.json.gz"), (IncidentKind::Certificate, "certificates.json.gz")];
+/// The files in which features keep the faults behind their findings, and their content.
+const FINDING_FILES: [(IncidentKind, &str, &str); 3] = [
+    (IncidentKind::Job, "jobs.json.gz", "runs of jobs"),
+    (IncidentKind::Job, "jobs-recent.json.gz", "runs of jobs"),
+    (IncidentKind::Certificate, "certificates.json.gz", "certificates"),
+];
 
 /// Publishes the incidents of the last run, and starts the thread.
 pub async fn start(
@@ -239,12 +242,29 @@ impl IncidentDriver {
         }
     }
 
-    /// Returns the kinds of findings whose file is still being read.
-    fn unread_kinds(&self) -> Vec<IncidentKind> {
-        let unread = FINDING_FILES.into_iter().filter_map(|(kind, name)| {
-            faults::is_unread(&self.folder.as_ref()?.join(name)).then_some(kind)
+    /// Returns the kinds of findings that have a file in this condition.
+    fn kinds_with(&self, condition: fn(&Path) -> bool) -> Vec<IncidentKind> {
+        let kinds = FINDING_FILES.into_iter().filter_map(|(kind, name, _)| {
+            condition(&self.folder.as_ref()?.join(name)).then_some(kind)
         });
-        unread.collect()
+        kinds.collect()
+    }
+
+    /// Reports the missing files that have cost an incident. Any other may never have existed.
+    fn report_missing_files(&self, ended: &[Arc<Incident>]) {
+        let Some(folder) = &self.folder else { return };
+        for incident in ended.iter().filter(|incident| incident.withdrawn > 0) {
+            for (kind, name, content) in FINDING_FILES {
+                let file = folder.join(name);
+                if kind == incident.headline.kind
+                    && faults::was_absent(&file)
+                    && faults::report_loss(&file, content)
+                {
+                    let path = file.display();
+                    tracing::warn!(%path, "{path} is missing, so the {content} of the last run are lost");
+                }
+            }
+        }
     }
 
     fn step(&mut self) {
@@ -282,7 +302,8 @@ impl IncidentDriver {
         view.has_lost_past = self.has_lost_past;
         self.report_storage();
         // Before the findings are read, which lack the content of such a file.
-        view.unread_kinds = self.unread_kinds();
+        view.unread_kinds = self.kinds_with(faults::is_unread);
+        view.absent_kinds = self.kinds_with(faults::was_absent);
         let interval = if view.fleet().is_large() {
             LARGE_FLEET_FULL_READ_INTERVAL
         } else {
@@ -302,6 +323,7 @@ impl IncidentDriver {
         let peers = board.peers(now);
         let step = Step { view: &view, settings: &settings, now, time, role, peers: &peers };
         let mut changes = self.tracker.step(&step);
+        self.report_missing_files(&changes.ended);
         board.keep_domains_of(view.fleet());
         board.add_missed(&self.tracker.open(), &mut changes.ended);
         // The file tells the next run that the hosts have been judged.

@@ -63,6 +63,8 @@ pub struct LiveView<'a> {
     uptime: Duration,
     /// The kinds of findings whose stored file is still being read.
     pub unread_kinds: Vec<IncidentKind>,
+    /// The kinds of findings whose stored file was missing or damaged.
+    pub absent_kinds: Vec<IncidentKind>,
     /// Whether there was a last run, whose hosts may be unknown.
     pub has_lost_past: bool,
 }
@@ -81,6 +83,7 @@ impl<'a> LiveView<'a> {
             disputed: overview.disputed_targets(),
             changed: None,
             unread_kinds: Vec::new(),
+            absent_kinds: Vec::new(),
             has_lost_past: false,
             outages: live.extensions.board(),
             page_urls: live.extensions.board(),
@@ -248,7 +251,12 @@ impl FleetView for LiveView<'_> {
 
     fn lacks_findings_before(&self, kind: IncidentKind) -> Option<u64> {
         let started = self.time.saturating_sub(self.uptime.as_millis() as u64);
-        self.unread_kinds.contains(&kind).then_some(started)
+        let is_lacking = self.unread_kinds.contains(&kind) || self.absent_kinds.contains(&kind);
+        is_lacking.then_some(started)
+    }
+
+    fn has_lost_findings(&self, kind: IncidentKind) -> bool {
+        self.absent_kinds.contains(&kind) && !self.unread_kinds.contains(&kind)
     }
 
     fn mesh(&self) -> Option<Arc<MeshFindings>> {

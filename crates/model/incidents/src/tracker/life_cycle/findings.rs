@@ -113,14 +113,16 @@ fn review(step: &Step<'_>, ledger: &mut Ledger, failing: &Failing<'_>) -> HashMa
     for open in &mut ledger.open {
         if open.headline().scope.finding().is_some() {
             let severity = open.headline().severity;
-            // A fault in a file that the disk has yet to return has not recovered.
-            let unread_before = step.view.lacks_findings_before(open.headline().kind);
-            let is_unread = Some(open.headline().opened) < unread_before;
+            let kind = open.headline().kind;
+            // A fault in a file that is unread or lost has not recovered.
+            let is_unknown = Some(open.headline().opened) < step.view.lacks_findings_before(kind);
+            let is_lost = step.view.has_lost_findings(kind) && ledger.delay.is_some();
             recovery::refresh(open, now, Duration::ZERO, |_, member| {
                 match failing.get(&member.key) {
                     Some(finding) if has_reached(finding, severity) => Status::Failing,
-                    _ if is_unread => Status::Unclear,
-                    _ => absent,
+                    _ if !is_unknown || member.was_failing => absent,
+                    _ if is_lost => Status::Withdrawn,
+                    _ => Status::Unclear,
                 }
             });
             describe(open, failing, step.view.fleet());
