@@ -11,6 +11,7 @@
 
 mod added;
 mod counters;
+mod recoveries;
 mod saver;
 mod verdicts;
 
@@ -26,6 +27,7 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
 
+use self::recoveries::Recoveries;
 pub use self::{
     counters::SavedCounters,
     saver::{StateFiles, StateSaver},
@@ -39,6 +41,7 @@ pub struct SavedState {
     counters: Option<SavedCounters>,
     /// The end of the history. It also knows targets that were down but have no saved verdict.
     history: HistoryEnd,
+    recoveries: Recoveries,
 }
 
 impl SavedState {
@@ -58,9 +61,14 @@ impl SavedState {
             counters: files.counters.take().flatten(),
             // An unreadable history cannot be continued either, and its writer reports that.
             history: history.unwrap_or_default(),
+            recoveries: Recoveries::default(),
         };
         if let Some(verdicts) = &mut saved.verdicts {
-            verdicts.add_history(events).await;
+            verdicts.add_history(events.clone()).await;
+        }
+        if let Some(silences) = saved.counters.as_ref().and_then(SavedCounters::time_of_silences) {
+            let verdicts = saved.verdicts.as_ref().map(|verdicts| verdicts.time);
+            saved.recoveries = Recoveries::read(events, silences, verdicts).await;
         }
         (saved, files)
     }
@@ -128,7 +136,8 @@ impl SavedState {
             verdicts.restore(live, fleet, is_wanted);
         }
         let counters = self.counters.as_ref()?;
-        Some(counters.restore_targets(live, fleet, self.verdicts.is_some(), is_wanted))
+        let has_verdicts = self.verdicts.is_some();
+        Some(counters.restore_targets(live, fleet, has_verdicts, &self.recoveries, is_wanted))
     }
 }
 

@@ -36,7 +36,7 @@ use probe_common::{
 use serde::{Deserialize, Serialize};
 
 pub use self::sessions::SessionSaver;
-use super::{SavedState, added::AddedTargets, by_this_clock};
+use super::{SavedState, added::AddedTargets, by_this_clock, recoveries::Recoveries};
 use crate::compat::SCHEDULED_PINGS;
 
 pub(super) const FILE: SavedFile = SavedFile {
@@ -172,6 +172,15 @@ impl SavedCounters {
         Ok(time)
     }
 
+    /// Returns when they were saved, ns since the Unix epoch, if a service was silent then.
+    pub(super) fn time_of_silences(&self) -> Option<u64> {
+        let mut records = self.records().flatten();
+        let Record::Start { time, .. } = records.next()? else {
+            return None;
+        };
+        records.any(|record| matches!(record, Record::Silence(..))).then_some(time)
+    }
+
     /// Returns whether they were saved so long ago that beats may have been lost meanwhile.
     pub fn follows_long_stop(&self) -> bool {
         let Some(Record::Start { time, .. }) = self.records().flatten().next() else {
@@ -224,11 +233,12 @@ impl SavedCounters {
 
     /// Restores the counters of the wanted targets and their services. Returns, by index, which targets the last run had. Call it
     /// after their verdicts are restored, and before they are probed.
-    pub fn restore_targets(
+    pub(super) fn restore_targets(
         &self,
         live: &Live,
         fleet: &Fleet,
         has_verdicts: bool,
+        recoveries: &Recoveries,
         is_wanted: &dyn Fn(TargetIndex) -> bool,
     ) -> Vec<bool> {
         let mut targets = TargetFinder { fleet, next: TargetIndex(0), label: String::new() };
@@ -272,6 +282,7 @@ impl SavedCounters {
                 Record::Silence(name, silence) => {
                     if let Some((index, _)) =
                         fleet.services_of(target).find(|(_, known)| *known.name == *name)
+                        && !recoveries.have_ended(live, fleet, index, silence)
                     {
                         live.observed.sessions.set_silence(
                             index,

@@ -52,7 +52,7 @@ const MAX_AGE: Duration = Duration::from_hours(1);
 pub struct SavedVerdicts<T = Vec<SavedTarget>> {
     format: u32,
     /// When they were saved, ns since the Unix epoch.
-    time: u64,
+    pub(super) time: u64,
     /// The offset from the monotonic clock to the wall clock, see [`clock::offset`].
     offset: u64,
     targets: T,

@@ -153,3 +153,23 @@ async fn silence_counts_after_a_kill_only_if_the_sessions_show_that_it_lasts() {
     fs::remove_file(&sessions).unwrap();
     assert!(!is_silent().await);
 }
+
+#[tokio::test]
+async fn fatal_silence_is_over_if_later_verdicts_lack_the_death() {
+    let storage = tempfile::tempdir().unwrap();
+    let folder = storage.path();
+    let fleet = fleet(&["a"]);
+    let run = Run::new(&fleet);
+    let service = ServiceIndex(0);
+    let silence = CarriedSilence(fleet.service(service).unwrap().policy.timeout);
+    run.live().observed.sessions.set_silence(service, Some(silence), clock::monotonic());
+    SavedCounters::save_complete(&run.exporter, None, folder).unwrap();
+    // The disk then has space only for the verdicts.
+    tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+    SavedVerdicts::save(&run.exporter, None, folder).unwrap();
+    let next = Run::after(folder, &fleet).await;
+    let observed = &next.live().observed;
+    assert!(
+        observed.sessions.silence(observed.table.rows(), service, clock::monotonic()).is_none()
+    );
+}
