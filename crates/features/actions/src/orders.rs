@@ -18,6 +18,7 @@ use std::{
 
 use heartprobe_live::events::Subject;
 use heartprobe_time::Moment;
+use probe_common::siphash::identity;
 
 use self::scheduled::ScheduledOrders;
 pub use self::scheduled::Urgency;
@@ -149,6 +150,18 @@ impl Orders {
     /// Returns whether the orders of another rule wait for these.
     pub const fn is_hurried(&self) -> bool {
         self.most_attempts == MAX_HURRIED_ATTEMPTS
+    }
+
+    /// Derives the id of an end from that of its start, which is on disk. An end that is decided
+    /// again after a kill, or by the next leader, then has the same id.
+    pub fn identify_end(&self, event: &mut ActionEvent) {
+        if event.action == ActionPhase::End
+            && let Some(scheduled) = self.all.get(&event.subject())
+            && scheduled.orders.newest.action == ActionPhase::Start
+        {
+            let id = identity(&format!("end of {}", scheduled.orders.newest.id));
+            event.id = format!("{id:016x}");
+        }
     }
 
     /// Adds an order at `now`. Returns how many were dropped for it.

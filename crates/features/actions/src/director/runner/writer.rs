@@ -98,7 +98,8 @@ impl<'a> OrderWriter<'a> {
     }
 
     /// Adds an order, and logs it.
-    pub fn add(&mut self, event: ActionEvent) {
+    pub fn add(&mut self, mut event: ActionEvent) {
+        self.orders.identify_end(&mut event);
         let about = match event.incident {
             Some(_) => format!("incident {}: ", event.target),
             None => format!("{}: {}, ", event.subject(), event.to.name()),
