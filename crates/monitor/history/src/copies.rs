@@ -11,6 +11,7 @@ use std::{
 
 use heartprobe_incident_types::Incident;
 use heartprobe_os::files::{replace, set_aside};
+use heartprobe_storage::faults;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, ser::Error as _};
 
 use super::{
@@ -104,6 +105,7 @@ impl CopyFile {
         let excerpt = frames.pop().flatten();
         if excerpt.is_none() {
             let aside = set_aside(&self.path)?;
+            faults::report_loss(&self.path, "copies of the history");
             tracing::warn!(file = %aside.display(), "a copy of another monitor's history is damaged, and was set aside");
         }
         Ok(excerpt.map(|excerpt| excerpt.cut(steady.start - self.skew..steady.end - self.skew)))

@@ -16,7 +16,7 @@ use heartprobe_os::{
     clock::MIN_STEP_MS,
     files::{replace_with, set_aside},
 };
-use heartprobe_storage::damage::Damage;
+use heartprobe_storage::{damage::Damage, faults};
 
 use super::record::{Record, decode, visit};
 
@@ -214,6 +214,7 @@ impl HistoryWriter {
         for file in files(folder)? {
             if file.is_unusable().unwrap_or(false) {
                 let aside = set_aside(&file.path)?;
+                faults::report_loss(&file.path, "events and outages");
                 tracing::warn!(
                     "{file} is damaged or of another version: it is set aside as {}, and the history lacks its events",
                     aside.display()

@@ -13,6 +13,7 @@ use heartprobe_live::{
     snapshot::Live,
 };
 use heartprobe_os::files::replace;
+use heartprobe_storage::faults::WriteStatus;
 use heartprobe_time::time_set::{TimeSet, overlap};
 use serde::{Deserialize, Serialize};
 
@@ -57,6 +58,7 @@ type Source = (Rank, Option<Arc<CopyFile>>);
 
 #[derive(Debug)]
 pub(super) struct Ledger {
+    status: WriteStatus,
     folder: HistoryFolder,
     own: OwnRanks,
     absence: Range<u64>,
@@ -97,6 +99,7 @@ impl Ledger {
             }
         }
         Self {
+            status: WriteStatus::new(copies::folder(&folder.path), "copies of the history"),
             folder,
             own,
             absence: if absence.start == 0 { 0..0 } else { absence },
@@ -135,8 +138,10 @@ impl Ledger {
     }
 
     pub fn save(&self) -> io::Result<()> {
-        fs::create_dir_all(copies::folder(&self.folder.path))?;
-        replace(&file(&self.folder.path), &encode(&self.own)?, 0o600)
+        let saved = fs::create_dir_all(copies::folder(&self.folder.path))
+            .and_then(|()| replace(&file(&self.folder.path), &encode(&self.own)?, 0o600));
+        self.status.record(&saved);
+        saved
     }
 
     fn settled(&self) -> u64 {
