@@ -13,7 +13,7 @@ use heartprobe_os::{files, simulation};
 use rustix::fs::{FallocateFlags, fallocate};
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::{faults, unread};
+use crate::{faults, unusable};
 
 /// Why a saved file cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -65,7 +65,7 @@ impl StateFile {
 
     /// Reports that the file at `path` is unusable as a whole or in part, and sets it aside.
     pub fn reject(&self, path: &Path, error: &dyn Display) {
-        let _ = unread::set_aside(path);
+        unusable::set_aside(path);
         faults::note_absent(path);
         faults::report_loss(path, self.content);
         let Self { content, loss, .. } = self;
@@ -149,7 +149,7 @@ impl SavedFile {
 
 /// Works like [`replace_with`], but spares the disk if the file already has this content.
 pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
-    unread::check(path)?;
+    unusable::check(path)?;
     let may_be_same = fs::symlink_metadata(path).is_ok_and(|file| {
         file.is_file() && file.mode() & 0o777 == 0o600 && file.len() == content.len() as u64
     });
@@ -162,7 +162,7 @@ pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
 /// Replaces a file, and appends zeros up to `size`. On a full disk, it overwrites that reserve in
 /// place, so the reader must ignore what follows the content.
 pub fn replace_padded(path: &Path, content: &[u8], size: u64) -> io::Result<()> {
-    unread::check(path)?;
+    unusable::check(path)?;
     let replaced = replace_with(path, &mut |file| {
         let is_allocated = fallocate(&*file, FallocateFlags::empty(), 0, size).is_ok();
         file.write_all(content)?;
@@ -183,7 +183,7 @@ pub fn replace_padded(path: &Path, content: &[u8], size: u64) -> io::Result<()> 
 
 /// Removes a file, if it exists.
 pub fn remove(path: &Path) -> io::Result<()> {
-    unread::check(path)?;
+    unusable::check(path)?;
     match fs::remove_file(path) {
         Err(error) if is_missing(&error) => Ok(()),
         removed => removed,
@@ -195,7 +195,7 @@ pub fn replace_with(
     path: &Path,
     write: &mut dyn FnMut(&mut File) -> io::Result<()>,
 ) -> io::Result<()> {
-    unread::check(path)?;
+    unusable::check(path)?;
     if let Some(folder) = path.parent() {
         create_folder(folder)?;
     }

@@ -21,13 +21,12 @@
 pub mod append;
 pub mod damage;
 pub mod disk;
-pub mod failure_log;
 pub mod faults;
 pub mod file;
 pub mod lock;
 mod saver;
 pub mod supplement;
-pub mod unread;
+mod unusable;
 
 pub use self::saver::{Owner, PATIENCE, Reading, Saver};
 

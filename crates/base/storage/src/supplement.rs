@@ -21,7 +21,7 @@ use heartprobe_os::simulation;
 
 use crate::{
     file::{self, SavedFile, StateFile},
-    unread,
+    unusable,
 };
 
 /// Follows a complete content.
@@ -92,7 +92,7 @@ impl SupplementWriter {
     /// If the file cannot be written. The other file stays valid.
     pub fn write(&mut self, write: &dyn Fn(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
         let path = &self.paths[(self.count % 2) as usize];
-        unread::check(path)?;
+        unusable::check(path)?;
         // A restored backup may have left a link, or a file that others can read.
         let is_foreign = |found: fs::Metadata| !found.is_file() || found.mode() & 0o777 != 0o600;
         if self.count < 2 && fs::symlink_metadata(path).is_ok_and(is_foreign) {

@@ -265,8 +265,8 @@ impl Daemon {
         // First, or hosts in maintenance would get incidents.
         let windows = maintenance::keep(self.monitor.live.maintenance.clone(), folder);
         let starts = crash_loop::check(self.monitor.metrics.clone(), folder);
-        let ((), starts) = tokio::join!(windows, starts);
-        self.savers.push(starts.into());
+        let (windows, starts) = tokio::join!(windows, starts);
+        self.savers.extend([windows, starts.into()]);
         self.monitor.track_incidents(Some(folder), locale).await
     }
 

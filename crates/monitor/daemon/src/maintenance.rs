@@ -1,110 +1,74 @@
 //! Keeps maintenance over a restart.
 
-use std::{fs, io, path::Path, sync::Arc, time::Duration};
+use std::{io, path::Path, sync::Arc, time::Duration};
 
 use heartprobe_live::maintenance::{Maintenance, MaintenanceWindow, MaintenanceWindows};
-use heartprobe_os::{
-    files::remove_unfinished,
-    supervisor::{self, Duty},
-    text, threads,
-};
+use heartprobe_os::text;
 use heartprobe_storage::{
-    disk::DISK_TIMEOUT,
-    failure_log::{FailureLog, Messages},
-    file::replace,
-    unread::set_aside,
+    Owner, Saver,
+    file::{StateFile, replace},
 };
 use serde::Deserialize as _;
 use serde_json::Value;
-use tokio::{sync::oneshot, time::timeout};
 
-/// The file in the folder for what has to outlive a restart.
-const FILE: &str = "maintenance.json";
-
-const MESSAGES: Messages = Messages {
-    failure: "cannot write",
-    advice: "trying again, until then a restart forgets who is in maintenance",
-    recovery: "maintenance is saved again",
+const FILE: StateFile = StateFile {
+    name: "maintenance.json",
+    content: "maintenance",
+    loss: "the windows that are still readable continue, and hosts of any others are alerted",
 };
 
-/// How long to wait before writing again what could not be written.
-const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// How often the windows are checked for changes that no request waits for, such as those of peers.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Restores the windows from `folder`, and saves every later change there.
-pub async fn keep(maintenance: Arc<Maintenance>, folder: &Path) {
-    let file: Arc<Path> = folder.join(FILE).into();
-    let (read, is_read) = oneshot::channel();
-    let follow = follow(maintenance, file.clone(), read);
-    tokio::spawn(supervisor::task("maintenance", Duty::Auxiliary, follow));
-    if timeout(DISK_TIMEOUT, is_read).await.is_err() {
-        tracing::warn!(path = %file.display(),
-            "still reading {}: until that is done, hosts in maintenance are alerted, and no change is written",
-            file.display()
-        );
-    }
+pub async fn keep(maintenance: Arc<Maintenance>, folder: &Path) -> Arc<Saver> {
+    let windows = WindowFile { on_disk: maintenance.windows(), maintenance: maintenance.clone() };
+    let reading = Saver::open(FILE, folder, |folder| read(&folder.join(FILE.name)));
+    let saver = Arc::new(reading.wait().await.keep(windows));
+    maintenance.set_saver(&saver);
+    saver
 }
 
-/// Drops `is_read` as soon as the file is read.
-async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot::Sender<()>) {
-    // What begins while a slow disk is read is written, too.
-    let mut windows = maintenance.follow();
-    maintenance.set_saved(maintenance.windows(), None);
-    let owned_file = file.clone();
-    let saved = threads::run(move || read(&owned_file)).await.unwrap_or_default();
-    for window in saved {
-        maintenance.add(window);
+struct WindowFile {
+    maintenance: Arc<Maintenance>,
+    on_disk: MaintenanceWindows,
+}
+
+impl Owner for WindowFile {
+    type Stored = Vec<MaintenanceWindow>;
+
+    const IS_URGENT: bool = true;
+
+    fn restore(&mut self, stored: Vec<MaintenanceWindow>) {
+        for window in stored {
+            self.maintenance.add(window);
+        }
     }
-    // A weak reference lets this task end when the monitor drops the maintenance.
-    let weak = Arc::downgrade(&maintenance);
-    drop((maintenance, is_read));
-    let failures = FailureLog::new(&MESSAGES);
-    loop {
-        let changed = windows.changed();
-        let changed = if failures.is_failing() {
-            timeout(RETRY_INTERVAL, changed).await.unwrap_or(Ok(()))
-        } else {
-            changed.await
-        };
-        if changed.is_err() {
-            return;
+
+    fn save(&mut self, folder: &Path, _is_last: bool) -> io::Result<()> {
+        let windows = self.maintenance.windows();
+        if !Arc::ptr_eq(&windows, &self.on_disk) {
+            write(&folder.join(FILE.name), &windows)?;
+            self.on_disk = windows;
         }
-        let saved_file = file.clone();
-        let now = windows.borrow_and_update().clone();
-        let current = now.clone();
-        let written = threads::run(move || write(&saved_file, &now));
-        let written = written.await.flatten();
-        failures.record(&file, &written);
-        if let Some(maintenance) = weak.upgrade() {
-            let error = written.as_ref().err();
-            maintenance.set_saved(
-                current,
-                error.map(|error| format!("cannot write {}: {error}", file.display())),
-            );
-        }
+        Ok(())
+    }
+
+    fn pause(&self, _took: Duration) -> Duration {
+        CHECK_INTERVAL
     }
 }
 
 /// Returns the windows that can be read. A file that has more than these windows is set aside.
 fn read(file: &Path) -> Vec<MaintenanceWindow> {
-    remove_unfinished(file);
-    let text = fs::read(file).and_then(|bytes| text::decode(&bytes).map_err(io::Error::other));
-    let (windows, fault) = match text {
-        Ok(text) => parse(&text),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => (Vec::new(), None),
-        Err(error) => (Vec::new(), Some(error.to_string())),
+    let (windows, fault) = match FILE.read(file).map(|bytes| text::decode(&bytes)) {
+        Some(Ok(text)) => parse(&text),
+        Some(Err(error)) => (Vec::new(), Some(error.to_string())),
+        None => (Vec::new(), None),
     };
-    let Some(fault) = fault else {
-        return windows;
-    };
-    let fate = match set_aside(file) {
-        Ok(aside) => format!("it is set aside as {}", aside.display()),
-        Err(error) => format!("it cannot be set aside: {error}"),
-    };
-    tracing::warn!(path = %file.display(),
-        "cannot read {}: {fault}; {fate}. Maintenance windows recovered: {}; hosts of any others are alerted",
-        file.display(),
-        windows.len()
-    );
+    if let Some(fault) = fault {
+        FILE.reject(file, &fault);
+    }
     windows
 }
 
@@ -145,7 +109,7 @@ fn write(file: &Path, windows: &MaintenanceWindows) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::SystemTime;
+    use std::{fs, time::SystemTime};
 
     use rustix::fs::{CWD, Mode, mkfifoat};
 
@@ -169,11 +133,11 @@ mod tests {
     #[tokio::test]
     async fn hanging_disk_delays_the_start_only_briefly() {
         let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join(FILE);
+        let file = folder.path().join(FILE.name);
         // Opening it blocks until there is a writer.
         mkfifoat(CWD, &file, Mode::RUSR | Mode::WUSR).unwrap();
         let maintenance = Arc::<Maintenance>::default();
-        keep(maintenance.clone(), folder.path()).await;
+        let _saver = keep(maintenance.clone(), folder.path()).await;
         assert!(maintenance.windows().is_empty());
 
         let mut windows = maintenance.follow();
@@ -190,7 +154,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let storage = folder.path().join("storage");
         let maintenance = Arc::<Maintenance>::default();
-        keep(maintenance.clone(), &storage).await;
+        let _saver = keep(maintenance.clone(), &storage).await;
 
         fs::write(&storage, "not a folder").unwrap();
         maintenance.add(window("a"));
@@ -199,14 +163,14 @@ mod tests {
         fs::remove_file(&storage).unwrap();
         maintenance.add(window("b"));
         assert_eq!(maintenance.save_error().await, None);
-        assert_eq!(read(&storage.join(FILE)).len(), 2);
+        assert_eq!(read(&storage.join(FILE.name)).len(), 2);
     }
 
     #[tokio::test]
     async fn unusable_files_are_set_aside_and_their_whole_windows_continue() {
         let window = r#""labels":{"rack":"r1"},"reason":"}","since":"2020-01-01T00:00:00Z","until":"2999-01-01T00:00:00Z""#;
         let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join(FILE);
+        let file = folder.path().join(FILE.name);
         let cases = [
             ("unusable", format!(r#"[{{"id":"a",{window}}},{{"id":"b",{window}"#), 1),
             ("2.unusable", format!(r#"[{{"id":"a",{window},"weekly":true}}]"#), 1),
@@ -220,7 +184,7 @@ mod tests {
         }
         fs::write(&file, &cases[0].1).unwrap();
         let maintenance = Arc::<Maintenance>::default();
-        keep(maintenance.clone(), folder.path()).await;
+        let _saver = keep(maintenance.clone(), folder.path()).await;
         while !fs::read_to_string(&file).is_ok_and(|text| parse(&text).1.is_none()) {
             tokio::task::yield_now().await;
         }

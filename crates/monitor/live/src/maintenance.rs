@@ -14,11 +14,12 @@ mod window;
 use std::{
     collections::{HashMap, HashSet, VecDeque},
     ops::Range,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use heartprobe_fleet::{Fleet, TargetSearch, TargetSet};
+use heartprobe_storage::{Saver, disk::DISK_TIMEOUT};
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -71,8 +72,7 @@ impl Hold {
 pub struct Maintenance {
     hold: Mutex<Hold>,
     windows: watch::Sender<MaintenanceWindows>,
-    /// The windows that were last written to disk, and why that failed; `None` if nobody writes them.
-    saved: watch::Sender<Option<(MaintenanceWindows, Option<String>)>>,
+    saver: OnceLock<Weak<Saver>>,
     /// Caches the matching targets of two fleets, because readers in a sharded cluster ask for both the whole fleet and the
     /// shard.
     found: Mutex<VecDeque<FoundTargets>>,
@@ -179,19 +179,23 @@ impl Maintenance {
         self.windows.subscribe()
     }
 
-    /// Notes that these windows are on disk, or why they are not.
-    pub fn set_saved(&self, windows: MaintenanceWindows, error: Option<String>) {
-        self.saved.send_replace(Some((windows, error)));
+    /// Sets who saves the windows.
+    pub fn set_saver(&self, saver: &Arc<Saver>) {
+        self.saver.get_or_init(|| Arc::downgrade(saver));
     }
 
-    /// Waits until the current windows are on disk, and returns why not if that fails.
+    fn saver(&self) -> Option<Arc<Saver>> {
+        self.saver.get()?.upgrade()
+    }
+
+    /// Returns whether the disk has yet to return the windows of the last run.
+    pub fn is_unread(&self) -> bool {
+        self.saver().is_some_and(|saver| saver.is_unread())
+    }
+
+    /// Waits until the current windows would survive a power cut, and returns why not if that fails.
     pub async fn save_error(&self) -> Option<String> {
-        let mut saved = self.saved.subscribe();
-        let is_current = |saved: &Option<(MaintenanceWindows, _)>| {
-            saved.as_ref().is_none_or(|(windows, _)| Arc::ptr_eq(windows, &self.windows.borrow()))
-        };
-        let saved = saved.wait_for(is_current).await.ok()?;
-        saved.as_ref()?.1.clone()
+        self.saver()?.confirm(DISK_TIMEOUT).await
     }
 
     /// Sets the windows of the configuration. They are neither saved nor sent to other monitors.

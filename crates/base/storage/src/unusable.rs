@@ -16,10 +16,10 @@ use crate::faults::lock;
 static IN_THE_WAY: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
 /// Renames a file that cannot be used. If that fails, it is renamed before it is next written.
-pub fn set_aside(file: &Path) -> io::Result<PathBuf> {
-    files::set_aside(file).inspect_err(|_| {
+pub fn set_aside(file: &Path) {
+    if files::set_aside(file).is_err() {
         lock(&IN_THE_WAY).insert(file.to_owned());
-    })
+    }
 }
 
 /// Checks that writing or removing a file destroys nothing that was never read.
@@ -49,7 +49,7 @@ fn unreadable_file_is_set_aside_before_it_is_replaced() {
     replace(&file, b"old").unwrap();
     // The volume is gone for a moment.
     fs::rename(&folder, &away).unwrap();
-    set_aside(&file).unwrap_err();
+    set_aside(&file);
     fs::rename(&away, &folder).unwrap();
     for _ in 0..2 {
         replace(&file, b"new").unwrap();
