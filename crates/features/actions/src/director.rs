@@ -180,6 +180,7 @@ impl Director {
         }
         let mut rules = rules.clone();
         self.storage.remove_finished_rules(&rules);
+        let mut knew_past = self.knows_past();
         self.set_rules(&self.safe_rules(&rules));
         loop {
             if let Ok(finished) = supervisor::receive(notices, CHECK_INTERVAL) {
@@ -201,6 +202,9 @@ impl Director {
             };
             if self.storage.finish_reading(merge) {
                 self.storage.remove_finished_rules(&rules);
+            }
+            if !knew_past && self.knows_past() {
+                knew_past = true;
                 self.set_rules(&rules);
             }
             self.poll(clock::monotonic());
@@ -211,11 +215,16 @@ impl Director {
         self.save();
     }
 
-    /// Returns the rules that may run. Until the storage is read, the hold and earlier orders are
-    /// unknown, and a failover could run twice. Rules on incidents run anyway, to hide no outage.
+    /// Returns whether the disk has returned the orders, the hold and the maintenance windows.
+    fn knows_past(&self) -> bool {
+        self.storage.is_read() && !self.options.live.maintenance.is_unread()
+    }
+
+    /// Returns the rules that may run. Until the past is known, a failover could run twice, or hit
+    /// a host in maintenance. Rules on incidents run anyway, to hide no outage.
     fn safe_rules(&self, rules: &ActionRules) -> ActionRules {
         let is_safe =
-            |rule: &&Arc<ActionRule>| self.storage.is_read() || rule.trigger != Trigger::Verdicts;
+            |rule: &&Arc<ActionRule>| self.knows_past() || rule.trigger != Trigger::Verdicts;
         rules.iter().filter(is_safe).cloned().collect()
     }
 

@@ -36,6 +36,9 @@ use super::{
 };
 use crate::unwatched::Unwatched;
 
+/// How long after the start old outages wait for the maintenance windows of the last run.
+const MAX_WAIT_FOR_WINDOWS: Duration = Duration::from_mins(2);
+
 /// Added to the detection time before a host that stays `critical` counts as kept alive by other evidence.
 const SLACK: Duration = Duration::from_secs(3);
 
@@ -127,6 +130,16 @@ impl<'a> LiveView<'a> {
 
     fn age(&self, verdict: Verdict) -> Duration {
         self.overview.own.age(verdict.since()).min(self.uptime)
+    }
+
+    /// Returns whether a host has been failing since before the start, while the disk has yet to
+    /// return the maintenance windows. Newer outages do not wait, or a dead disk would hide them.
+    fn may_be_in_unread_window(&self, host: TargetIndex, verdict: Verdict) -> bool {
+        let running = self.live.observed.probers.age();
+        running < MAX_WAIT_FOR_WINDOWS
+            && self.live.maintenance.is_unread()
+            && (!self.has_ever_answered(host)
+                || self.overview.own.age(verdict.since()) + Duration::from_secs(1) >= running)
     }
 
     /// Returns how long the hosts of a class wait before they count as down behind `parent`.
@@ -337,6 +350,9 @@ impl FleetView for LiveView<'_> {
         let verdict = self.overview.verdict(host);
         if !verdict.state().is_up() && self.parent_windows.cover(&self.overview, host) {
             return HostCondition::Maintenance;
+        }
+        if !verdict.state().is_up() && self.may_be_in_unread_window(host, verdict) {
+            return HostCondition::Unknown;
         }
         let of = |kind, verdict| HostCondition::Symptom(self.symptom(kind, verdict));
         let condition = match verdict.state() {
