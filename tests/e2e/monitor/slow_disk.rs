@@ -1,181 +1,21 @@
 //! The monitor starts while opening its stored files blocks, or after a kill during a write.
 
-use std::{
-    fs::{self, File},
-    io::Write as _,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{fs, time::Duration};
 
 use heartprobe_tests::{
     behaviour::{answer, silent},
-    daemon::{Daemon, State, folder, heartprobe},
+    daemon::{Daemon, State, folder},
     net::Net,
     peer::Host,
     process::eventually,
     require_root,
-    service::{Sender, Service},
 };
-use rustix::{
-    fs::{CWD, Mode, OFlags, fcntl_setfl, mkfifoat, open},
-    process::Signal,
-};
-use serde_json::Value;
-use tempfile::TempDir;
+use rustix::process::Signal;
 
+use super::stored_site::{
+    DEAD, LATER, Site, SlowFiles, WITHIN, ZOMBIE, files_in, open_ids, replaced_files_in,
+};
 use crate::hosts::jobs::until_job;
-
-/// Each host has a group of its own, so that each outage gets its own incident.
-const DEAD: &str = "198.19.0.1";
-const LATER: &str = "198.19.1.1";
-const ZOMBIE: &str = "198.19.2.1";
-
-/// Longer than the monitor waits for its disk.
-const WITHIN: Duration = Duration::from_secs(90);
-
-/// Three hosts and a job, with a pager and a rule that acts on dead hosts.
-struct Site<'net> {
-    net: &'net Net,
-    dead: Host,
-    later: Host,
-    _zombie: (Host, Sender),
-    records: TempDir,
-    storage: PathBuf,
-}
-
-impl<'net> Site<'net> {
-    /// Returns once a host, a service and the job have failed and paged, and the rule has acted.
-    fn start(net: &'net Net) -> (Self, Daemon<'net>) {
-        let records = folder();
-        let storage = folder();
-        let record = |file, words| {
-            let file = records.path().join(file);
-            let command =
-                format!("[sh, -c, 'echo $HEARTPROBE_ACTION {words} >> {}']", file.display());
-            format!("{{start: {command}, end: {command}}}")
-        };
-        let config = format!(
-            "defaults: {{interval: 1s, timeout: 900ms, late_after: 900ms, incident_after: 0s, session_timeout: 5s}}\n\
-             incidents: {{resolve_after: 2s}}\n\
-             groups:\n\
-             - {{name: a, targets: [{DEAD}]}}\n\
-             - {{name: b, targets: [{LATER}]}}\n\
-             - {{name: c, targets: [{ZOMBIE}], services: [web]}}\n\
-             jobs: [{{name: backup, every: 7d}}]\n\
-             actions:\n\
-             - {{name: page, trigger: incidents, command: {}}}\n\
-             - {{name: fence, states: [dead], for: 1s, at_most: 100%, command: {}}}\n\
-             - {{name: hook, states: [dead], for: 1s, at_most: 100%, dry_run: true, webhook: {{url: 'http://127.0.0.1:9/'}}}}\n",
-            record("pages", "$HEARTPROBE_SCOPE"),
-            record("fenced", "$HEARTPROBE_TARGET"),
-        );
-        let service = Service::of(ZOMBIE, "web").start(&net.fleet);
-        let [dead, later, zombie] = [DEAD, LATER, ZOMBIE].map(|host| Host::start(&net.fleet, host));
-        let path = storage.path().to_owned();
-        let daemon = Daemon::run_in(storage, &net.monitor, &config);
-        daemon.until_targets(3, "up", WITHIN);
-        daemon.until("a beat", WITHIN, |scrape| {
-            scrape.service_state(ZOMBIE, "web") == Some(State::Up)
-        });
-        service.stop();
-        let site = Self { net, dead, later, _zombie: (zombie, service), records, storage: path };
-        site.dead.now(silent());
-        site.run_job("false");
-        site.until(&daemon, "three pages and an action", || {
-            site.lines("pages").len() == 3 && site.lines("fenced").len() == 1
-        });
-        daemon.until_action_is_saved("fence", DEAD);
-        (site, daemon)
-    }
-
-    fn run_job(&self, command: &str) {
-        let mut beat = heartprobe();
-        beat.args(["beat", "--to", "198.18.0.1", "--job", "backup", "--", command]);
-        self.net.fleet.enter(|| beat.output()).unwrap();
-    }
-
-    fn lines(&self, file: &str) -> Vec<String> {
-        let text = fs::read_to_string(self.records.path().join(file));
-        text.unwrap_or_default().lines().map(str::to_owned).collect()
-    }
-
-    #[track_caller]
-    fn until(&self, daemon: &Daemon<'_>, what: &str, condition: impl FnMut() -> bool) {
-        assert!(
-            eventually(WITHIN, condition),
-            "{what}: {:?}, {:?}\n{}",
-            self.lines("pages"),
-            self.lines("fenced"),
-            daemon.log()
-        );
-    }
-
-    /// Lets the second host die, and waits for its page.
-    fn kill_later(&self, daemon: &Daemon<'_>) {
-        self.later.now(silent());
-        self.until(daemon, "the new outage pages", || {
-            self.lines("pages").iter().any(|page| page.contains(LATER) || page.ends_with("=b"))
-        });
-    }
-}
-
-/// Named pipes in place of files, so that opening them blocks. A lease would not do: its readers
-/// poll, which the monitor takes for a disk that still answers.
-#[derive(Default)]
-struct SlowFiles(Vec<(PathBuf, Vec<u8>)>);
-
-impl SlowFiles {
-    fn new(files: impl IntoIterator<Item = PathBuf>) -> Self {
-        let block = |file: PathBuf| {
-            let content = fs::read(&file).unwrap();
-            fs::rename(&file, file.with_added_extension("kept")).unwrap();
-            mkfifoat(CWD, &file, Mode::RUSR | Mode::WUSR).unwrap();
-            (file, content)
-        };
-        Self(files.into_iter().map(block).collect())
-    }
-
-    #[track_caller]
-    fn assert_none_is_replaced(&self) {
-        for (file, _) in &self.0 {
-            assert!(file.exists() && !file.is_file(), "{}", file.display());
-        }
-    }
-
-    /// Puts the files back, and gives their content to the readers that wait.
-    fn answer(self) {
-        self.assert_none_is_replaced();
-        for (file, _) in &self.0 {
-            fs::hard_link(file, file.with_added_extension("pipe")).unwrap();
-            fs::rename(file.with_added_extension("kept"), file).unwrap();
-        }
-        for (file, content) in self.0 {
-            let pipe = file.with_added_extension("pipe");
-            // It fails if no reader waits.
-            if let Ok(writer) = open(&pipe, OFlags::WRONLY | OFlags::NONBLOCK, Mode::empty()) {
-                fcntl_setfl(&writer, OFlags::empty()).unwrap();
-                File::from(writer).write_all(&content).unwrap();
-            }
-            fs::remove_file(pipe).unwrap();
-        }
-    }
-}
-
-/// Returns the files that the monitor reads in a folder and below it.
-fn files_in(folder: &Path) -> Vec<PathBuf> {
-    let paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    let files = paths.flat_map(|path| if path.is_dir() { files_in(&path) } else { vec![path] });
-    files.filter(|file| !file.ends_with("heartprobe.yml") && !file.ends_with("lock")).collect()
-}
-
-/// Returns the sorted ids of the open incidents.
-fn open_ids(daemon: &Daemon<'_>) -> Vec<String> {
-    let incidents = daemon.json("incidents")["incidents"].clone();
-    let id = |incident: &Value| incident["id"].to_string();
-    let mut ids: Vec<_> = incidents.as_array().unwrap().iter().map(id).collect();
-    ids.sort();
-    ids
-}
 
 /// Returns whether the history has a step of the rule `fence` on this host.
 fn was_fenced(daemon: &Daemon<'_>, host: &str) -> bool {
@@ -193,14 +33,7 @@ fn slow_start_keeps_pages_jobs_and_the_history_of_actions() {
 
     let mut slow = SlowFiles::default();
     let daemon = daemon.restart_unready(Signal::TERM, || {
-        let mut files = files_in(&site.storage);
-        // These are also opened for appending, which a pipe cannot stand in for.
-        files.retain(|file| {
-            !["events", "roster", "latency"]
-                .iter()
-                .any(|folder| file.starts_with(site.storage.join(folder)))
-        });
-        slow = SlowFiles::new(files);
+        slow = SlowFiles::new(replaced_files_in(&site.storage));
     });
     // Pings do not wait for the disk.
     daemon.until("an answer", WITHIN, |scrape| scrape.state(LATER) == Some(State::Up));
@@ -220,6 +53,44 @@ fn slow_start_keeps_pages_jobs_and_the_history_of_actions() {
     let after = site.lines("pages");
     assert_eq!(after[..after.len() - 1], pages, "{}", daemon.log());
     assert_eq!(site.lines("fenced"), [DEAD, LATER].map(|host| format!("start {host}")));
+}
+
+#[test]
+fn late_incidents_end_in_the_history_and_a_host_in_maintenance_does_not_page() {
+    require_root!();
+    let net = Net::new();
+    let (site, daemon) = Site::start(&net);
+    site.command(&format!("maintenance add {LATER} --for 1h --reason work"));
+    site.later.now(silent());
+    daemon.until("its death", WITHIN, |scrape| scrape.state(LATER) == Some(State::Dead));
+    let ids = open_ids(&daemon);
+
+    let mut slow_windows = SlowFiles::default();
+    let mut slow = SlowFiles::default();
+    let daemon = daemon.restart_unready(Signal::TERM, || {
+        let mut files = replaced_files_in(&site.storage);
+        slow_windows =
+            SlowFiles::new(files.extract_if(.., |file| file.ends_with("maintenance.json")));
+        slow = SlowFiles::new(files);
+    });
+    daemon.until_logged_times("continuing without the incidents", 1, WITHIN);
+    let has_paged_later = || !site.messages_with(LATER).is_empty();
+    assert!(!eventually(Duration::from_secs(10), has_paged_later), "{:?}", site.lines("messages"));
+    slow_windows.answer();
+    let starts = || site.messages_with("page start").into_iter().filter(|page| page.contains(DEAD));
+    site.until(&daemon, "the outage pages again", || starts().count() == 2);
+    slow.answer();
+
+    site.until(&daemon, "the earlier incidents are in the history", || {
+        let history = daemon.json("incidents?since=1h").to_string();
+        ids.iter().all(|id| history.contains(id))
+    });
+    let daemon = daemon.restart(Signal::TERM);
+    let history = daemon.json("incidents?since=1h").to_string();
+    assert!(ids.iter().all(|id| history.contains(id)), "{history}");
+    for false_claim in [LATER, "never answered", "to=up"] {
+        assert_eq!(site.messages_with(false_claim), [""; 0]);
+    }
 }
 
 #[test]
