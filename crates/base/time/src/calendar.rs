@@ -28,7 +28,7 @@ pub enum CalendarError {
     #[error(
         "invalid cron expression {0:?}: {1}; expected MINUTE HOUR DAY MONTH WEEKDAY, such as \"30 2 * * *\""
     )]
-    InvalidCron(String, &'static str),
+    InvalidCron(String, String),
 }
 
 impl From<CalendarError> for String {
@@ -136,19 +136,12 @@ impl Recurrence {
     /// # Errors
     /// If it is invalid, or never matches.
     pub fn parse(text: &str, zone: TimeZone) -> Result<Self, CalendarError> {
-        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        let invalid = |why| CalendarError::InvalidCron(text.clone(), why);
-        let cron = parser(&text).parse(&text);
-        let is_whole = text.starts_with('@') || (5..=6).contains(&text.split(' ').count());
-        let cron = cron.map_err(|_| {
-            invalid(if is_whole {
-                "a field is unknown or out of range"
-            } else {
-                "wrong number of fields"
-            })
-        })?;
-        let recurrence = Self { text: text.clone(), cron: cron.into(), zone };
-        recurrence.after(0).ok_or_else(|| invalid("it never matches"))?;
+        let fields: Vec<_> = text.split_whitespace().collect();
+        let invalid = |why| CalendarError::InvalidCron(fields.join(" "), why);
+        let text = with_ranges(&fields);
+        let cron = parser(&text).parse(&text).map_err(|_| invalid(describe_error(&fields)))?;
+        let recurrence = Self { text, cron: cron.into(), zone };
+        recurrence.after(0).ok_or_else(|| invalid("it never matches".to_owned()))?;
         Ok(recurrence)
     }
 
@@ -179,6 +172,50 @@ impl Recurrence {
     pub const fn zone(&self) -> &TimeZone {
         &self.zone
     }
+}
+
+/// Returns the name and the highest value of each field; `None` if their number is wrong.
+fn field_kinds(count: usize) -> Option<&'static [(&'static str, u8)]> {
+    const KINDS: &[(&str, u8)] =
+        &[("second", 59), ("minute", 59), ("hour", 23), ("day", 31), ("month", 12), ("weekday", 7)];
+    match count {
+        5 => Some(&KINDS[1..]),
+        6 => Some(KINDS),
+        _ => None,
+    }
+}
+
+/// Joins the fields, and writes each `N/STEP` as a range to the field's end. Every cron reads that
+/// form, and so do the other monitors, which get the expressions of windows.
+fn with_ranges(fields: &[&str]) -> String {
+    let Some(kinds) = field_kinds(fields.len()) else {
+        return fields.join(" ");
+    };
+    let fields = fields.iter().zip(kinds).map(|(field, (_, last))| {
+        let items = field.split(',').map(|item| match item.split_once('/') {
+            Some((first, step)) if first.parse::<u8>().is_ok() => format!("{first}-{last}/{step}"),
+            _ => item.to_owned(),
+        });
+        items.collect::<Vec<_>>().join(",")
+    });
+    fields.collect::<Vec<_>>().join(" ")
+}
+
+/// Says what is wrong with an expression. The parser's errors do not name the field.
+fn describe_error(fields: &[&str]) -> String {
+    let Some(kinds) = field_kinds(fields.len()) else {
+        let is_nickname = fields.first().is_some_and(|first| first.starts_with('@'));
+        return if is_nickname { "unknown nickname" } else { "wrong number of fields" }.to_owned();
+    };
+    for (at, (name, _)) in kinds.iter().enumerate() {
+        let mut alone = vec!["*"; fields.len()];
+        alone[at] = fields[at];
+        let text = with_ranges(&alone);
+        if parser(&text).parse(&text).is_err() {
+            return format!("the {name} {:?} is unknown or out of range", fields[at]);
+        }
+    }
+    "its fields do not fit together".to_owned()
 }
 
 /// Returns a parser that reads an expression as Vixie cron does. Vixie cron treats exactly the fields that begin with `*` as
@@ -273,6 +310,33 @@ mod tests {
         for wrong in ["", "@reboot", "0 2 * *", "61 2 * * *", "0 2 30 2 *", "0 2 * * * backup.sh"] {
             let error = Recurrence::parse(wrong, TimeZone::UTC).unwrap_err();
             assert!(error.to_string().starts_with("invalid cron expression"), "{wrong}: {error}");
+        }
+    }
+
+    #[test]
+    fn step_from_a_number_runs_to_the_end_of_its_field() {
+        for (cron, expected) in [
+            ("0/5 * * * *", "01 13:05 CET, 01 13:10 CET, 01 13:15 CET"),
+            ("0 0/6 * * *", "01 18:00 CET, 02 00:00 CET, 02 06:00 CET"),
+            ("5/25 * * * *", "01 13:05 CET, 01 13:30 CET, 01 13:55 CET"),
+            ("0 0 4 2,29/2 * ?", "02 04:00 CET, 29 04:00 CET, 31 04:00 CET"),
+        ] {
+            assert_eq!(next_three(cron, "2026-01-01T12:00:00.5Z"), expected, "{cron}");
+        }
+    }
+
+    #[test]
+    fn error_names_the_field() {
+        for (cron, why) in [
+            ("61 2 * * *", "the minute \"61\" is"),
+            ("75/5 2 * * *", "the minute \"75/5\" is"),
+            ("0 0 24 * * *", "the hour \"24\" is"),
+            ("0 2 * * someday", "the weekday \"someday\" is"),
+            ("@reboot", "unknown nickname"),
+            ("0 2 * *", "wrong number of fields"),
+        ] {
+            let error = Recurrence::parse(cron, TimeZone::UTC).unwrap_err().to_string();
+            assert!(error.contains(why), "{error}");
         }
     }
 
