@@ -99,7 +99,7 @@ fn old_certificates_are_accepted_only_without_verification() {
     site.certify("p521", &format!("-newkey ec -pkeyopt ec_paramgen_curve:P-521 {NAME}"));
     // Newer versions of OpenSSL make no certificates of version 1 in this way.
     let is_version_1 = site.openssl("x509 -noout -text -in v1.pem").contains("Version: 1");
-    let v1 = if is_version_1 { "set insecure_skip_verify" } else { "another name" };
+    let v1 = if is_version_1 { "set insecure_skip_verify" } else { "no subject alternative name" };
     for (name, options, verified) in [
         ("v1", "-tls1_3", v1),
         ("v1", "-tls1_2", v1),
@@ -197,6 +197,29 @@ fn expiry_is_that_of_the_certificates_that_the_chain_needs() {
     let _server = site.serve("leaf", "-cert_chain long-issuer.pem");
     site.concatenate("ca.pem", &["expired-root", "namesake"]);
     site.expect("ca_file: ca.pem", "the root certificate has expired");
+}
+
+#[test]
+fn missing_intermediate_and_missing_alternative_name_are_named() {
+    require_root!("openssl");
+    let site = Site::new();
+    site.certify("root", P256);
+    site.certify("other", P256);
+    site.certify("issuer", &format!("{P256} -CA root.pem -CAkey root.key"));
+    let leaf = "-addext basicConstraints=CA:FALSE -CA issuer.pem -CAkey issuer.key";
+    site.certify("leaf", &format!("{P256} {NAME} {leaf}"));
+    site.certify("198.19.0.1", &format!("{P256} {leaf}"));
+    let chain = "-cert_chain issuer.pem";
+    for (name, options, trusted, expected) in [
+        ("leaf", chain, "root", UP),
+        ("leaf", "", "root", "unknown authority; the server may lack its intermediate certificate"),
+        ("leaf", "", "issuer", UP),
+        ("leaf", chain, "other", "unknown authority\n"),
+        ("198.19.0.1", chain, "root", "the certificate has no subject alternative name"),
+    ] {
+        let _server = site.serve(name, options);
+        site.expect(&format!("ca_file: {trusted}.pem"), expected);
+    }
 }
 
 #[test]

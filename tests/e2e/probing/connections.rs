@@ -374,3 +374,20 @@ fn ping_command_connects_and_asks() {
         assert!(printed.contains(said) && !printed.contains("sesame"), "{arguments}: {printed}");
     }
 }
+
+#[test]
+fn single_probe_of_a_run_names_its_failure() {
+    require_root!();
+    let net = Net::new();
+    let server = Server::start(&net.fleet, SERVER, None);
+    server.answer(Answer::Status(500));
+    let _secure = Server::start(&net.fleet, "198.19.0.1:443", Some(VALID));
+    let urls = ["http://198.19.0.1:8080/", "http://198.19.0.1:1/", "https://198.19.0.1/"];
+    let mut run = Process::start(&net.monitor, heartprobe().args(["run", "-c1"]).args(urls));
+    assert_eq!(run.exit(after(100)).code(), Some(1));
+    let printed = run.stdout();
+    for cause in ["HTTP status 500", "connection refused", "the certificate is from an unknown"] {
+        let line = format!("1 sent, 0 received: probe failed: {cause}");
+        assert!(printed.contains(&line), "{printed}");
+    }
+}

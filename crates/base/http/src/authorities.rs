@@ -49,6 +49,12 @@ pub struct ExpiredRoot {
     pub not_after: u64,
 }
 
+/// The server sent only its own certificate, whose issuer is unknown. Browsers often accept such a
+/// server, because they fetch or remember the intermediate certificate.
+#[derive(Debug, thiserror::Error)]
+#[error("its issuer is unknown; the server may lack its intermediate certificate")]
+pub struct LoneCertificate;
+
 /// A certificate without which a server would be refused.
 #[derive(Clone, Copy, Debug)]
 pub struct NeededCertificate<'a> {
@@ -100,6 +106,11 @@ impl Authorities {
                 // `openssl req -x509` sets CA:TRUE, which rustls refuses before it seeks the issuer.
                 (None, Error::InvalidCertificate(CertificateError::Other(_))) if is_self_signed => {
                     CertificateError::UnknownIssuer.into()
+                }
+                (None, Error::InvalidCertificate(CertificateError::UnknownIssuer))
+                    if chain.intermediates.is_empty() && !is_self_signed =>
+                {
+                    CertificateError::Other(OtherError(Arc::new(LoneCertificate))).into()
                 }
                 (None, error) => error,
             }

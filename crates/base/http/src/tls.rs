@@ -16,7 +16,7 @@ use tokio_rustls::rustls::{
     sign::CertifiedKey,
 };
 
-pub use crate::authorities::{ExpiredRoot, NeededCertificate};
+pub use crate::authorities::{ExpiredRoot, LoneCertificate, NeededCertificate};
 use crate::{
     authorities::Authorities,
     certificates::{cryptography, read_certificates, read_identity},

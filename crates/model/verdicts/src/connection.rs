@@ -174,6 +174,10 @@ pub enum Failure {
     CriticalExtension,
     /// Its own certificate is marked as an authority's.
     AuthorityAsServer,
+    /// It sent only its own certificate, whose issuer is unknown.
+    IntermediateMissing,
+    /// Its certificate has no subject alternative name.
+    NoAlternativeName,
     /// A status that `valid_status_codes` does not have. Facts hold it as their number.
     #[serde(skip)]
     Status(u16),
@@ -181,7 +185,7 @@ pub enum Failure {
 
 impl Failure {
     /// All but statuses. Their positions are saved on disk: add new ones at the end.
-    const NUMBERED: [Self; 27] = [
+    const NUMBERED: [Self; 29] = [
         Self::Refused,
         Self::Closed,
         Self::Timeout,
@@ -209,6 +213,8 @@ impl Failure {
         Self::SignatureUnsupported,
         Self::CriticalExtension,
         Self::AuthorityAsServer,
+        Self::IntermediateMissing,
+        Self::NoAlternativeName,
     ];
 
     /// Encodes the failure. An HTTP status is its own number, and all other failures are below 100.
@@ -274,6 +280,10 @@ impl fmt::Display for Failure {
             Self::AuthorityAsServer => {
                 "heartprobe cannot verify a server's certificate that has CA:TRUE: issue it with CA:FALSE, or add it to ca_file"
             }
+            Self::IntermediateMissing => {
+                "the certificate is from an unknown authority; the server may lack its intermediate certificate"
+            }
+            Self::NoAlternativeName => "the certificate has no subject alternative name",
             Self::Status(status) => return write!(f, "HTTP status {status}"),
         })
     }

@@ -15,7 +15,7 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::{
     baseline::RttBaseline,
     cause::{Cause, DeadService},
-    connection::Failure,
+    connection::{FailedProbe, Failure},
     loss::LossHistory,
     verdict::State,
 };
@@ -298,14 +298,21 @@ impl<'a> TargetReading<'a> {
         let services = services.map(|service| (service.verdict, service.service.name.clone()));
         let cause = cause_with_service(self.verdict, self.class.probe, services);
         if matches!(cause, Cause::Failed(_) | Cause::PortClosed)
-            && self.class.probe.is_connection()
-            && let Some(failure) = self.observed().connections.failure(self.index)
+            && let Some(failure) = self.last_failure()
         {
             return Cause::Failed(failure);
         }
         let Snapshot { live, fleet, .. } = self.snapshot;
         let cause = live.published.causes.complete(self.index, self.with_wrong_key(cause));
         live.check_failures.explain_host(cause, self.verdict.state(), fleet, self.index)
+    }
+
+    /// Returns how it has last failed a TCP, TLS or HTTP probe.
+    pub fn last_failure(&self) -> Option<FailedProbe> {
+        if !self.class.probe.is_connection() {
+            return None;
+        }
+        self.observed().connections.failure(self.index)
     }
 
     /// Adds invalid signatures to a cause that they can explain.

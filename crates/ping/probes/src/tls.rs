@@ -8,7 +8,7 @@ use std::{
 use heartprobe_fleet::TlsHandle;
 use heartprobe_http::{
     TlsOptions, first_dns_name,
-    tls::{ExpiredRoot, NeededCertificate, OutdatedCertificate, Verifier},
+    tls::{ExpiredRoot, LoneCertificate, NeededCertificate, OutdatedCertificate, Verifier},
     x509,
 };
 use heartprobe_values::is_invisible;
@@ -101,6 +101,10 @@ pub fn failure(session: &ClientConnection, error: &TlsError) -> Failure {
             | C::NotValidYet
             | C::NotValidYetContext { .. } => Failure::CertificateExpired,
             C::UnknownIssuer => Failure::CertificateUntrusted,
+            C::Other(reason) if reason.0.is::<LoneCertificate>() => Failure::IntermediateMissing,
+            C::NotValidForNameContext { presented, .. } if presented.is_empty() => {
+                Failure::NoAlternativeName
+            }
             C::NotValidForName | C::NotValidForNameContext { .. } => Failure::CertificateName,
             C::Other(reason) if reason.0.is::<OutdatedCertificate>() => {
                 Failure::CertificateUnsupported

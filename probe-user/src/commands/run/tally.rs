@@ -120,6 +120,9 @@ impl Tally {
         }
         // A short run ends before the verdict.
         let cause = match reading.cause() {
+            Cause::NoResult | Cause::Missed(_) if let Some(failure) = reading.last_failure() => {
+                Cause::Failed(failure)
+            }
             Cause::NoResult if reading.target.address.is_none() => Cause::NameUnresolved,
             Cause::NoResult | Cause::Missed(_) if pings.unanswered() > 0 => {
                 Cause::Missed(pings.unanswered())

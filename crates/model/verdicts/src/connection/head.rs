@@ -4,8 +4,11 @@ use std::fmt::Write as _;
 
 use super::Failure;
 
-/// The beginning of an answer; `#` stands for a digit.
-const STATUS_LINE: &[u8] = b"HTTP/1.# ###";
+/// The beginning of an answer, in either case; `#` stands for a digit.
+const STATUS_LINE: &[u8] = b"HTTP/#.# ###";
+
+/// Where its status begins. Other clients accept further spaces before it.
+const STATUS_POSITION: usize = STATUS_LINE.len() - 3;
 
 /// What a probe needs of a head.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,7 +40,7 @@ pub struct HeadReader {
     total: usize,
     /// Bytes of the current head.
     position: usize,
-    /// The version's last digit and the status, as one number.
+    /// The last three digits, which end as the status.
     digits: u16,
     is_line_empty: bool,
     line: Vec<u8>,
@@ -59,17 +62,20 @@ impl HeadReader {
                 return Err(Failure::EndlessHeaders);
             }
             let position = self.position;
+            if position == STATUS_POSITION && byte == b' ' {
+                continue;
+            }
             self.position += 1;
             match (STATUS_LINE.get(position), byte) {
                 (Some(b'#'), b'0'..=b'9') => {
-                    self.digits = self.digits * 10 + u16::from(byte - b'0');
+                    self.digits = self.digits % 100 * 10 + u16::from(byte - b'0');
                 }
-                (Some(&expected), _) if expected == byte && byte != b'#' => {}
+                (Some(&expected), _) if expected == byte.to_ascii_uppercase() && byte != b'#' => {}
                 (Some(_), _) => return Err(Failure::NotHttp),
                 (None, _) if position == STATUS_LINE.len() && !b" \r\n".contains(&byte) => {
                     return Err(Failure::NotHttp);
                 }
-                (None, b'\n') if self.is_line_empty => match self.digits % 1000 {
+                (None, b'\n') if self.is_line_empty => match self.digits {
                     ..100 => return Err(Failure::NotHttp),
                     // Interim answers precede the real one. After 101 nothing that follows is HTTP.
                     100 | 102..200 => {
@@ -155,6 +161,9 @@ mod tests {
             ("HTTP/1.1 400 Bad\r\n\r\n", Ok(Some(400))),
             ("HTTP/1.1 101 Go\r\n\r\n", Ok(Some(101))),
             ("HTTP/1.1 103 Hints\r\nLink: a\r\n\r\nHTTP/1.1 503 No\r\n\r\n", Ok(Some(503))),
+            ("HTTP/1.1  200 OK\r\n\r\n", Ok(Some(200))),
+            ("http/1.1 200 OK\r\n\r\n", Ok(Some(200))),
+            ("HTTP/2.0 503\r\n\r\n", Ok(Some(503))),
             ("HTTP/1.1 2000\r\n\r\n", Err(Failure::NotHttp)),
             ("HTTP/1.1 099\r\n\r\n", Err(Failure::NotHttp)),
             ("HTTP/1.# ###\r\n\r\n", Err(Failure::NotHttp)),

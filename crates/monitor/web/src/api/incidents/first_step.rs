@@ -263,7 +263,11 @@ const fn of_failure(failure: Failure) -> &'static str {
             "Check the dates of the server's certificate. If it has expired, renew it and reload the server. If \
              the dates are fine, check the monitor's clock."
         }
-        Failure::CertificateUntrusted | Failure::CertificateName | Failure::CertificateInvalid => {
+        Failure::CertificateUntrusted
+        | Failure::IntermediateMissing
+        | Failure::CertificateName
+        | Failure::NoAlternativeName
+        | Failure::CertificateInvalid => {
             "The monitor does not accept the server's certificate. Check that the chain leads to an authority in \
              the probe's ca_file, and that the certificate is for the probe's server_name."
         }
