@@ -23,7 +23,7 @@ use std::{
 };
 
 use heartprobe_config::{self as config, Config, ReadList, TargetHost};
-use heartprobe_fleet::{Class, Fleet, HttpQuery};
+use heartprobe_fleet::{Class, Fleet, HttpQuery, Probe};
 use heartprobe_live::exposition::SERIES_PER_HISTOGRAM;
 use heartprobe_os::{clock, program::refuse, stdout};
 use heartprobe_rows::histograms::RttHistograms;
@@ -31,7 +31,7 @@ use heartprobe_values::{
     duration::show,
     table::{Alignment, write_table},
 };
-use heartprobe_verdicts::mass_failure::MassFailureMode;
+use heartprobe_verdicts::{host::AGENT, mass_failure::MassFailureMode};
 use probe_common::wire;
 
 use self::{
@@ -180,6 +180,7 @@ impl fmt::Display for ConfigReport<'_> {
         self.services(f, &hosts)?;
         paging::write(f, config)?;
         self.unwatched(f, &hosts)?;
+        self.agents_by_icmp(f, &hosts)?;
         writeln!(f)?;
         let targets = counted(config.targets.len(), "target");
         match names {
@@ -247,6 +248,7 @@ impl ConfigReport<'_> {
         let headings = [
             "group",
             "targets",
+            "probe",
             "interval",
             "timeout",
             "confirm",
@@ -267,6 +269,7 @@ impl ConfigReport<'_> {
             rows.push([
                 config.groups[class.group as usize].name.to_string(),
                 (v4 + v6).to_string(),
+                of_pings(class.probe.name().to_owned()),
                 of_pings(show(class.interval)),
                 of_pings(show(class.timeout)),
                 class.confirm_interval.map_or_else(|| "off".to_owned(), show),
@@ -341,6 +344,26 @@ impl ConfigReport<'_> {
             writeln!(
                 f,
                 "warning: group {group}: pings are off and there are no services, so nothing shows whether these hosts are alive"
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Notes the groups whose hosts run the agent, but get no signed pings.
+    fn agents_by_icmp(&self, f: &mut fmt::Formatter<'_>, hosts: &[[u64; 2]]) -> fmt::Result {
+        let Self(config) = self;
+        let mut groups = BTreeSet::new();
+        for (class, hosts) in config.classes.iter().zip(hosts) {
+            let has_agent = class.services.iter().any(|service| *service.name == *AGENT);
+            if has_agent && class.pinged && class.probe == Probe::Icmp && *hosts != [0, 0] {
+                groups.insert(&config.groups[class.group as usize].name);
+            }
+        }
+        for group in groups {
+            writeln!(
+                f,
+                "note: group {group} has the service {AGENT} but is probed by ICMP, so its hosts report no CPU load or memory; \
+                 set probe: heartprobe"
             )?;
         }
         Ok(())

@@ -299,7 +299,7 @@ fn check_config_prints_targets_and_checks_the_web_server() {
     let output = check("--no-dns", "--targets");
     assert_eq!(
         String::from_utf8(output.stdout).unwrap(),
-        "group  target  address     labels\nweb    prod-1  198.19.0.1  env=prod\n"
+        "group  target  address     probe  labels\nweb    prod-1  198.19.0.1  icmp   env=prod\n"
     );
     // The monitor pings it once, too.
     let output = run(&["check-config", "--config.file", &path("heartprobe.yml")]);

@@ -159,3 +159,25 @@ fn files_without_hosts_are_refused() {
         assert!(error.contains(said), "{error}");
     }
 }
+
+#[test]
+fn group_with_agents_that_is_added_to_an_import_gets_signed_pings() {
+    let imported = String::from_utf8(run(&["import", "fping", "hosts.txt"]).stdout).unwrap();
+    let folder = folder();
+    let file = folder.path().join("heartprobe.yml");
+    let check = |keys: &str| {
+        let group = format!("  - {{name: web, {keys}services: [agent], targets: [198.19.0.1]}}");
+        fs::write(&file, format!("keys: none\n{imported}{group}\n")).unwrap();
+        let output = run(&["check-config", "--no-dns", "--config.file", file.to_str().unwrap()]);
+        assert!(output.status.success(), "{output:?}");
+        let said = String::from_utf8(output.stdout).unwrap();
+        let probe = |group: &str| {
+            let row = said.lines().find(|line| line.split_whitespace().next() == Some(group));
+            row.unwrap().split_whitespace().nth(2).unwrap().to_owned()
+        };
+        assert_eq!(probe("hosts"), "icmp", "{said}");
+        (probe("web"), said.contains("note: group web has the service agent but is probed by ICMP"))
+    };
+    assert_eq!(check(""), ("heartprobe".to_owned(), false));
+    assert_eq!(check("probe: icmp, "), ("icmp".to_owned(), true));
+}

@@ -321,6 +321,12 @@ impl ImportedConfig {
                 group.settings.push(("dscp", group.dscp.to_string()));
             }
         }
+        // In `defaults`, the probe would also apply to groups with agents that are added later.
+        for group in &mut groups {
+            if group.settings.iter().all(|(key, _)| *key != "probe") {
+                group.settings.insert(0, ("probe", "icmp".to_owned()));
+            }
+        }
         Self { groups, histogram, dscp }
     }
 }
@@ -342,7 +348,7 @@ impl fmt::Display for ImportedConfig {
             "# Warn when hosts stay this much slower than usual.\n\
              incidents: {{slow_rise: 20ms}}\n\
              # With incident_after, a single host has time to come back. Half of a rack, site or group pages at once.\n\
-             defaults: {{probe: icmp, timeout: {timeout}, late_after: {timeout}, incident_after: 5m, shared_incident_after: 5m{histogram}}}\ngroups:"
+             defaults: {{timeout: {timeout}, late_after: {timeout}, incident_after: 5m, shared_incident_after: 5m{histogram}}}\ngroups:"
         )?;
         self.groups.iter().try_for_each(|group| group.fmt(f))
     }

@@ -43,6 +43,12 @@ impl Probe {
         ("http", Self::Http),
     ];
 
+    /// Returns its name in the configuration.
+    pub fn name(self) -> &'static str {
+        let word = Self::WORDS.iter().find(|(_, probe)| *probe == self);
+        word.map_or("", |(name, _)| name)
+    }
+
     /// Returns the datagram that sockets and eBPF programs exchange for it. `None`: it is a connection, and the eBPF programs
     /// know nothing of it.
     pub const fn datagram(self) -> Option<ProbeKind> {

@@ -26,16 +26,18 @@ impl fmt::Display for ListTable<'_> {
     }
 }
 
-/// Prints all targets with their addresses, as far as these are configured, and their own labels.
+/// Prints all targets with their addresses, as far as these are configured, their probes and
+/// their own labels.
 pub struct TargetTable<'a>(pub &'a Fleet);
 
 impl fmt::Display for TargetTable<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self(fleet) = self;
-        let mut rows = vec![["group", "target", "address", "labels"].map(str::to_owned)];
+        let mut rows = vec![["group", "target", "address", "probe", "labels"].map(str::to_owned)];
         let mut targets: Vec<_> = fleet.iter().map(|(_, target)| target).collect();
         sort_by_rank(&mut targets, |target| fleet.class_of(target).group.into());
         rows.extend(targets.into_iter().map(|target| {
+            let class = fleet.class_of(target);
             let labels = fleet.labels_of(target).iter();
             let labels: Vec<_> = labels.map(|(name, value)| format!("{name}={value}")).collect();
             let ip = target.address.map(|at| at.ip().to_string());
@@ -44,6 +46,7 @@ impl fmt::Display for TargetTable<'_> {
                 fleet.group_of(target).name.to_string(),
                 target.label().to_string(),
                 address.unwrap_or_default(),
+                if class.pinged { class.probe.name() } else { "-" }.to_owned(),
                 labels.join(", "),
             ]
         }));

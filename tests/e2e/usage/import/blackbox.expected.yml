@@ -2,7 +2,7 @@ topology: [site]
 # Warn when hosts stay this much slower than usual.
 incidents: {slow_rise: 20ms}
 # With incident_after, a single host has time to come back. Half of a rack, site or group pages at once.
-defaults: {probe: icmp, timeout: 4s, late_after: 4s, incident_after: 5m, shared_incident_after: 5m}
+defaults: {timeout: 4s, late_after: 4s, incident_after: 5m, shared_incident_after: 5m}
 groups:
   # prometheus: not imported: localhost:9090: blackbox_exporter does not probe it
   # node: not imported: web-1.example.org:9100: blackbox_exporter does not probe it
@@ -27,6 +27,7 @@ groups:
   - name: routers
     # not imported: timeout: 5s: at most 4s
     # not imported: probes from 127.0.0.1:9115: the monitor probes from its own place
+    probe: icmp
     interval: 15s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
@@ -37,6 +38,7 @@ groups:
     # not imported: payload_size: 1400
     # not imported: timeout: 9s500ms: at most 4s
     # not imported: probes from blackbox:9115: the monitor probes from its own place
+    probe: icmp
     interval: 15s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
@@ -98,6 +100,7 @@ groups:
     # not imported: payload_size: 1400
     # not imported: timeout: 9s500ms: at most 4s
     # not imported: probes from 127.0.0.1:9115: the monitor probes from its own place
+    probe: icmp
     interval: 15s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}

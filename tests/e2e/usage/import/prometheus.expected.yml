@@ -1,12 +1,14 @@
 # Warn when hosts stay this much slower than usual.
 incidents: {slow_rise: 20ms}
 # With incident_after, a single host has time to come back. Half of a rack, site or group pages at once.
-defaults: {probe: icmp, timeout: 4s, late_after: 4s, incident_after: 5m, shared_incident_after: 5m}
+defaults: {timeout: 4s, late_after: 4s, incident_after: 5m, shared_incident_after: 5m}
 groups:
   - name: prometheus
+    probe: icmp
     targets:
       - localhost
   - name: node
+    probe: icmp
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json'], refresh_interval: 1m}
     relabel_configs:
@@ -16,6 +18,7 @@ groups:
       - {address: 192.0.2.20, labels: {env: production, exported_service: web}}
   # process: not imported: hosts that groups above have
   - name: mail
+    probe: icmp
     dns_sd_configs:
       - {names: [_node._tcp.example.org]}
   # pods: not imported: kubernetes_sd_configs: write its targets to a file for file_sd_configs
