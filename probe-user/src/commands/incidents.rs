@@ -31,7 +31,7 @@ use super::{
   heartprobe incidents --since 12h
   heartprobe incidents --since 2026-01-01 --until 2026-02-01 --kind down")]
 pub struct IncidentsArgs {
-    /// Show this incident with its first step, timeline and hosts
+    /// Show this incident with its first step, timeline and hosts. The first characters of its id are enough
     #[arg(conflicts_with_all = ["since", "until", "group", "kind", "limit", "all_clusters"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
     id: Option<String>,
     /// Also show those that ended after this time: 12h for twelve hours ago, 03:12, 2026-01-31 or '2026-01-31 03:00' in local time, or as

@@ -43,6 +43,9 @@ use super::{
 };
 use crate::WebState;
 
+/// The length of a whole id, which no other id begins with.
+const ID_LENGTH: usize = 12;
+
 /// Some incidents: the new ones, the other open ones, then the ended ones, the last to end first.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct IncidentPage {
@@ -272,20 +275,31 @@ fn gray_failure(reading: &TargetReading<'_>) -> Option<String> {
     (reading.verdict.state() == State::Up && !texts.is_empty()).then(|| texts.join("; "))
 }
 
+/// Returns the incident with this id, or the only one whose id begins with it.
+async fn find_by_id(shared: &WebState, id: String) -> Result<Arc<Incident>, Problem> {
+    if let Some(incident) = shared.web.exporter.live.incidents.current().find(&id) {
+        return Ok(incident.clone());
+    }
+    let enough = if id.len() < ID_LENGTH { 2 } else { 1 };
+    let start = id.clone();
+    let is_wanted = move |incident: &Incident| incident.headline.id.starts_with(&start);
+    match &find(shared, Some(0), enough, is_wanted).await?[..] {
+        [] => Err(Problem(StatusCode::NOT_FOUND, format!("there is no incident {id:?}"))),
+        [only] => Ok(only.clone()),
+        [one, other, ..] => Err(Problem::bad_request(format!(
+            "several incidents begin with {id:?}, such as {} and {}; give more characters",
+            one.headline.id, other.headline.id
+        ))),
+    }
+}
+
 /// Describes one incident.
 async fn get_incident(
     Shared(shared): Shared<Arc<WebState>>,
     Path(id): Path<String>,
 ) -> Result<Response, Problem> {
     let live = &shared.web.exporter.live;
-    let missing = Problem(StatusCode::NOT_FOUND, format!("there is no incident {id:?}"));
-    let incident = match live.incidents.current().find(&id).cloned() {
-        Some(incident) => incident,
-        None => older(&shared, 0, 1, move |incident| incident.headline.id == id)
-            .await?
-            .pop()
-            .ok_or(missing)?,
-    };
+    let incident = find_by_id(&shared, id).await?;
     let overview = live.overview();
     let members = incident.members.iter().map(|id| {
         let known = overview.fleet.find(id).and_then(|index| overview.target(index));

@@ -39,3 +39,15 @@ fn group_that_lacks_hosts_gets_advice_on_its_inventory() {
     let step = json(&server, "incidents/a")["first_step"].to_string();
     assert!(step.contains("inventory"), "{step}");
 }
+
+#[test]
+fn beginning_of_an_id_is_enough_if_only_one_incident_has_it() {
+    let server = Server::start(crate::testing::groups());
+    let incidents = ["3f9c2a71b0de", "3f0000000000"].map(|id| incident(id).into());
+    server.exporter.live.incidents.publish(incidents.into(), Vec::new());
+    assert_eq!(json(&server, "incidents/3f9")["id"], "3f9c2a71b0de");
+    let ambiguous = server.get("/api/v1/incidents/3f");
+    assert_eq!(ambiguous.status, 400);
+    assert!(ambiguous.text().contains("3f9c2a71b0de and 3f0000000000"), "{}", ambiguous.text());
+    assert_eq!(server.get("/api/v1/incidents/9c").status, 404);
+}
