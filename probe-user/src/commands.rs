@@ -24,6 +24,7 @@ mod period;
 mod picture;
 mod ping;
 mod probe_flags;
+mod reload;
 mod replay;
 mod report;
 mod rtt_stats;
@@ -87,6 +88,7 @@ enum HeartprobeCommand {
     Replay(replay::ReplayArgs),
     Ask(ask::AskArgs),
     Health(health::HealthArgs),
+    Reload(reload::ReloadArgs),
     Ping(ping::PingArgs),
     CheckConfig(check_config::CheckConfigArgs),
     CheckKernel(check_kernel::CheckKernelArgs),
@@ -139,6 +141,7 @@ impl Program for Cli {
             HeartprobeCommand::Replay(args) => args.run(),
             HeartprobeCommand::Ask(args) => args.run(),
             HeartprobeCommand::Health(args) => args.run(),
+            HeartprobeCommand::Reload(args) => args.run(),
             HeartprobeCommand::Ping(args) => args.run(),
             HeartprobeCommand::CheckConfig(args) => args.run(),
             HeartprobeCommand::CheckKernel(args) => args.run(),

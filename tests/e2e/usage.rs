@@ -2,6 +2,7 @@
 
 mod blackbox;
 mod commands;
+mod daily;
 mod demo;
 mod documents;
 mod getting_started;

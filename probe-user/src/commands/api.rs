@@ -1,6 +1,6 @@
 //! Asks a monitor through its API, and prints the answer.
 
-use std::{io::Read as _, path::PathBuf, process::ExitCode, time::Duration};
+use std::{env, io::Read as _, path::PathBuf, process::ExitCode, time::Duration};
 
 use clap::{Args, ValueEnum};
 use flate2::read::GzDecoder;
@@ -33,6 +33,12 @@ const MAX_ANSWER: usize = 1 << 22;
 /// How long the monitor may take.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long a reload may take. The monitor gives up reading the file after a minute.
+const RELOAD_TIMEOUT: Duration = Duration::from_mins(3);
+
+/// The environment variable with the default of `--http.config.file`.
+const HTTP_CONFIG_VARIABLE: &str = "HEARTPROBE_HTTP_CONFIG_FILE";
+
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Formats the body of an answer as text, and returns whether all is well.
@@ -64,6 +70,7 @@ pub struct ApiArgs {
 #[derive(Debug, Args)]
 pub struct ClientArgs {
     /// User, password and TLS for a monitor that requires them, in the format of promtool, see docs/security.md
+    /// [default: the variable `HEARTPROBE_HTTP_CONFIG_FILE`]
     #[arg(long = "http.config.file", value_name = "FILE")]
     http_config: Option<PathBuf>,
 }
@@ -74,8 +81,11 @@ impl ClientArgs {
     /// # Errors
     /// If the file has errors.
     pub fn http(&self) -> Result<HttpClient, config::Errors> {
-        let file = self.http_config.as_deref();
-        file.map_or_else(|| Ok(HttpClient::default()), heartprobe_http::client_config::load)
+        let default = env::var_os(HTTP_CONFIG_VARIABLE).filter(|file| !file.is_empty());
+        match self.http_config.clone().or(default.map(PathBuf::from)) {
+            Some(file) => heartprobe_http::client_config::load(&file),
+            None => Ok(HttpClient::default()),
+        }
     }
 }
 
@@ -105,6 +115,14 @@ impl MonitorArgs {
 pub struct LastAnswer {
     tag: Option<HeaderValue>,
     body: Bytes,
+}
+
+/// The monitor's answer to a reload, as text for people.
+pub enum ReloadResult {
+    /// The new configuration is in use.
+    Applied(String),
+    /// The configuration has errors, and nothing has changed.
+    Failed(String),
 }
 
 /// Asks a monitor.
@@ -186,6 +204,30 @@ impl ApiClient {
         }
         self.check(&answer).await?;
         Ok(answer)
+    }
+
+    /// Reloads the monitor's configuration, and waits for the result.
+    ///
+    /// # Errors
+    /// If the monitor refuses or does not answer, and what to do.
+    pub async fn reload(&self) -> anyhow::Result<ReloadResult> {
+        let url = &self.url;
+        let request = Request::post(format!("{url}/-/reload")).body(Bytes::new())?;
+        let Ok(answer) = timeout(RELOAD_TIMEOUT, self.http.send(request, MAX_ANSWER)).await else {
+            anyhow::bail!("{url} has not finished the reload yet; its log will have the result");
+        };
+        let answer = answer.map_err(|error| unanswered(url, &error.into()))?;
+        let text = String::from_utf8_lossy(answer.body()).into_owned();
+        if text.starts_with("reload failed") {
+            return Ok(ReloadResult::Failed(text));
+        }
+        anyhow::ensure!(!text.starts_with("nothing to reload"), "{url}: {}", text.trim_end());
+        self.check(&answer).await?;
+        anyhow::ensure!(
+            text.starts_with("configuration reloaded"),
+            "{url} did not confirm the reload: is it a monitor?"
+        );
+        Ok(ReloadResult::Applied(text))
     }
 
     /// Fails with what the monitor says, if it refuses.

@@ -1,26 +1,35 @@
 //! `heartprobe events`.
 
-use std::{collections::HashSet, fmt, process::ExitCode, time::Duration};
+mod table;
+
+use std::{collections::HashSet, process::ExitCode, time::Duration};
 
 use heartprobe_os::{
     program::{refuse, runtime},
     stdout,
 };
-use heartprobe_values::table::{Alignment, write_table};
-use heartprobe_verdicts::verdict::State;
 use heartprobe_web::api::events::{EventPage, ListedEvent};
-use hyper::{Method, body::Bytes};
 use tokio::time::sleep;
 
+use self::table::Rows;
 use super::{
-    api::{ApiArgs, query, read},
+    api::{ApiArgs, ApiClient, query},
     period,
 };
 
 /// How often new events are asked for.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Show the state changes of targets and services
+/// The most events that one answer has.
+const PAGE: usize = 1_000;
+
+/// How many answers are read to fill the table, whose rows can each stand for many events.
+const MAX_PAGES: usize = 50;
+
+/// Show the state changes of targets and services, and the changes of the fleet
+///
+/// In the table, hosts that change together share a row, such as those behind a dead parent. Each
+/// death has its own row. --csv and --output json list each state change by itself.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe events --since 2h --group web
@@ -57,7 +66,7 @@ pub struct EventsArgs {
     #[arg(long)]
     actions: bool,
 
-    /// Show at most this many: the newest [default: 100; with --csv all]
+    /// Show at most this many rows: the newest [default: 100; with --csv all]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=1000))]
     limit: Option<u16>,
 
@@ -81,12 +90,13 @@ impl EventsArgs {
             Ok(period) => period,
             Err(error) => return Ok(refuse(&error)),
         };
-        let path = |limit: Option<u16>, since: Option<&str>| {
+        let is_table = !self.csv && !self.api.is_json();
+        let path = |since: Option<String>| {
             let filters = [
-                ("limit", limit.map(|limit| limit.to_string())),
                 ("maintenance", self.maintenance.then(|| "true".to_owned())),
                 ("actions", self.actions.then(|| "true".to_owned())),
-                ("since", since.map(str::to_owned)),
+                ("fleet", is_table.then(|| "true".to_owned())),
+                ("since", since),
                 ("until", until.clone()),
                 ("group", self.group.clone()),
                 ("target", self.target.clone()),
@@ -94,14 +104,55 @@ impl EventsArgs {
             ];
             format!("events?{}", query(filters))
         };
-        let first = path(self.limit, since.as_deref());
+        let first = path(since);
+        let limit = self.limit.map_or(100, usize::from);
+        if self.csv {
+            let limit = query([("limit", self.limit.map(|limit| limit.to_string()))]);
+            return self.api.print_csv(&format!("{first}&{limit}"));
+        }
+        if !is_table && !self.follow {
+            let path = format!("{first}&limit={limit}");
+            return self.api.get(&path, |_: &EventPage<ListedEvent>| (String::new(), true));
+        }
+        let client = self.api.client()?;
+        let runtime = runtime()?;
+        let page = if is_table {
+            runtime.block_on(read_rows(&client, &first, limit))
+        } else {
+            runtime.block_on(client.get(&format!("{first}&limit={limit}")))
+        };
+        let page = match page {
+            Ok(page) => page,
+            Err(error) => return Ok(refuse(&error)),
+        };
         if self.follow {
             // The monitor need not search its whole history each time.
-            let next = path(Some(1_000), Some("1h"));
-            return runtime()?.block_on(follow(&self.api, &first, &next));
+            let next = format!("{}&limit={PAGE}", path(Some("1h".to_owned())));
+            return runtime.block_on(follow(&client, page.events, &next, is_table, limit));
         }
-        if self.csv { self.api.print_csv(&first) } else { self.api.get(&first, list) }
+        stdout::print(list(&page, limit))?;
+        Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Returns the newest events as one page, enough of them for more than `limit` rows.
+async fn read_rows(
+    client: &ApiClient,
+    path: &str,
+    limit: usize,
+) -> anyhow::Result<EventPage<ListedEvent>> {
+    let size = PAGE.min(limit + 1);
+    let mut all: EventPage<ListedEvent> = client.get(&format!("{path}&limit={size}")).await?;
+    for _ in 1..MAX_PAGES {
+        if all.next.is_none() || Rows::of(&all.events).count() > limit {
+            break;
+        }
+        let after = query([("after", all.next)]);
+        let page: EventPage<_> = client.get(&format!("{path}&limit={PAGE}&{after}")).await?;
+        all.events.extend(page.events);
+        all = EventPage { events: all.events, ..page };
+    }
+    Ok(all)
 }
 
 /// Tells the new events of a page from those of earlier pages.
@@ -132,64 +183,44 @@ impl PrintedEvents {
     }
 }
 
-/// Prints events until it is interrupted.
-async fn follow(api: &ApiArgs, first: &str, next: &str) -> anyhow::Result<ExitCode> {
-    let mut path = first;
+/// Prints up to `limit` rows of the `first` events, and then new ones until it is interrupted.
+async fn follow(
+    client: &ApiClient,
+    first: Vec<ListedEvent>,
+    path: &str,
+    is_table: bool,
+    mut limit: usize,
+) -> anyhow::Result<ExitCode> {
     let mut printed = PrintedEvents::default();
+    let mut events = printed.add(first);
     loop {
-        let page: EventPage<ListedEvent> = match api.ask(Method::GET, path, Bytes::new()).await? {
-            Ok(answer) => read(&answer)?,
-            Err(code) => return Ok(code),
-        };
-        let events = printed.add(page.events);
-        if api.is_json() {
+        if is_table {
+            stdout::print(Rows::of(&events).text(limit))?;
+        } else {
             for event in events.iter().rev() {
                 stdout::line(serde_json::to_string(event)?)?;
             }
-        } else {
-            stdout::print(text(&events))?;
         }
-        path = next;
+        limit = PAGE;
         sleep(FOLLOW_INTERVAL).await;
+        events = match client.get::<EventPage<ListedEvent>>(path).await {
+            Ok(page) => printed.add(page.events),
+            Err(error) => return Ok(refuse(&error)),
+        };
     }
 }
 
-fn list(page: &EventPage<ListedEvent>) -> (String, bool) {
+fn list(page: &EventPage<ListedEvent>, limit: usize) -> String {
     let missing = page.missing.as_ref();
     let missing = missing.map_or_else(String::new, |missing| format!("{missing}\n"));
     if page.events.is_empty() {
-        return (format!("no such events\n{missing}"), true);
+        return format!("no such events\n{missing}");
     }
-    let more = if page.next.is_some() {
+    let rows = Rows::of(&page.events);
+    let more = if page.next.is_some() || rows.count() > limit {
         "there are earlier ones; --limit shows up to 1000, --csv all\n"
     } else {
         ""
     };
-    (format!("{missing}{more}{}", text(&page.events)), true)
-}
-
-/// Returns them as people read them: the newest last.
-fn text(events: &[ListedEvent]) -> String {
-    let name = |state: Option<State>| state.map_or("-", State::name);
-    let rows = events.iter().rev().map(|ListedEvent { event, action, .. }| {
-        let service = event.service.iter().map(|service| format!(" {service}"));
-        [
-            humantime::format_rfc3339_seconds(event.happened()).to_string(),
-            event.group.to_string(),
-            format!("{}{}", event.target, service.collect::<String>()),
-            // The same state again is a trace, not another death.
-            if action.is_some() {
-                "action".to_owned()
-            } else if event.is_maintenance() {
-                "maintenance".to_owned()
-            } else if event.from == event.to {
-                format!("still {}", name(event.to))
-            } else {
-                format!("{} -> {}", name(event.from), name(event.to))
-            },
-            event.explanation(),
-        ]
-    });
-    let rows: Vec<_> = rows.collect();
-    fmt::from_fn(|f| write_table(f, &rows, Alignment::Left)).to_string()
+    format!("{missing}{more}{}", rows.text(limit))
 }

@@ -25,7 +25,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "report",
         ],
     ),
-    ("Operate the monitor", &["maintenance", "actions", "cluster", "health"]),
+    ("Operate the monitor", &["reload", "maintenance", "actions", "cluster", "health"]),
     ("On the hosts", &["agent", "reflect", "beat", "guard"]),
     ("Test and diagnose", &["ping", "check-kernel", "replay", "simulate", "version"]),
 ];

@@ -32,7 +32,7 @@ const MAX_WHY: usize = 48;
 /// List targets with their state, round-trip time, jitter and loss
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
-  heartprobe targets --state dead,zombie
+  heartprobe targets --state dead,zombie,unknown
   heartprobe targets --sort rtt --limit 10
   heartprobe targets --group web --output json db-")]
 pub struct TargetsArgs {
@@ -55,9 +55,9 @@ pub struct TargetsArgs {
     #[arg(long, value_name = "BY", value_parser = ["rtt", "jitter", "loss"], conflicts_with = "csv")]
     sort: Option<String>,
 
-    /// Show at most this many
-    #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=i64::from(PAGE)))]
-    limit: u16,
+    /// Show at most this many [default: 100; with --state 1000]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=i64::from(PAGE)))]
+    limit: Option<u16>,
 
     /// Print all of them as comma-separated values (RFC 4180)
     #[arg(long, conflicts_with_all = ["output", "limit"])]
@@ -70,7 +70,8 @@ pub struct TargetsArgs {
 impl TargetsArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
-        let limit = if self.csv { PAGE } else { self.limit };
+        // The list of what is down must not end within a rack.
+        let limit = self.limit.unwrap_or(if self.csv || self.state.is_some() { PAGE } else { 100 });
         let path = |order: Option<&str>, after| {
             let filters = query([
                 ("limit", Some(limit.to_string())),
@@ -172,7 +173,7 @@ fn list(page: &TargetPage) -> String {
     append_times(&mut rows, &page.targets);
     let mut text = fmt::from_fn(|f| write_table(f, &rows, Alignment::Left)).to_string();
     if page.next.is_some() {
-        text.push_str("and more; --limit shows up to 1000\n");
+        text.push_str("and more; --limit shows up to 1000, --csv all\n");
     }
     text
 }

@@ -106,6 +106,24 @@ fn prometheus_and_people_need_their_password() {
     assert!(said.contains("prometheus can only read"), "{said}");
     let accepted = ask("ann", &begin);
     assert!(accepted.status.success(), "{accepted:?}");
+
+    for (user, code) in [("eve", 2), ("prometheus", 2), ("ann", 0)] {
+        let reloaded = ask(user, &["reload"]);
+        assert_eq!(reloaded.status.code(), Some(code), "{reloaded:?}");
+    }
+
+    // The variable names ann's file, and the flag overrides it.
+    let anonymous = write("anonymous.yml", &tls);
+    for (flag, code) in [(None, 0), (Some(anonymous), 2)] {
+        let mut command = heartprobe();
+        command.env("HEARTPROBE_HTTP_CONFIG_FILE", folder.path().join("client.yml"));
+        command.args(["targets", "--url", URL]);
+        if let Some(file) = flag {
+            command.arg("--http.config.file").arg(file);
+        }
+        let output = net.monitor.enter(|| command.output()).unwrap();
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+    }
 }
 
 /// Passes one request for `/heartprobe` or a path below it to the monitor, without that prefix.

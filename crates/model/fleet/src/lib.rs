@@ -6,6 +6,7 @@ mod address;
 mod beat_sources;
 mod body_pattern;
 mod capacity;
+mod change_counts;
 mod changes;
 mod chunks;
 mod detail;
@@ -66,6 +67,7 @@ pub use self::{
     beat_sources::BeatSources,
     body_pattern::{BodyPattern, BodyPatternError, BodySearch},
     capacity::{Capacity, MOST_CLASSES, MOST_GROUPS},
+    change_counts::ChangeCounts,
     chunks::ChunkedVec,
     detail::Detail,
     difference::{FleetChange, difference},

@@ -90,6 +90,9 @@ fn parse(words: &str) -> Option<Cause> {
     if let Some(reason) = words.strip_prefix("maintenance has ended: ") {
         return Some(Cause::MaintenanceEnds(reason.into()));
     }
+    if let Some(counts) = words.strip_prefix("the fleet has changed: ") {
+        return Some(Cause::FleetChanged(counts.into()));
+    }
     let path = ["; the path ", "; no router on the path "];
     if let Some(at) = path.iter().find_map(|start| words.find(start)) {
         let traced = (parse_untraced(&words[..at])?, path_end(&words[at + 2..])?);

@@ -7,7 +7,8 @@
 use std::mem;
 
 use heartprobe_config::Config;
-use heartprobe_web::ReloadRequest;
+use heartprobe_live::fleet_changes::FleetChanges;
+use heartprobe_web::{ReloadReport, ReloadRequest};
 
 use super::{
     Daemon,
@@ -46,7 +47,7 @@ pub(super) enum Progress {
     Routing(Box<Plan>, ChangeReason),
     /// The probers are switching to the fleet of a new configuration. The reload is answered afterwards, so that the next scrape
     /// shows it.
-    Settling(Option<ReloadRequest>),
+    Settling(Option<ReloadRequest>, ReloadReport),
 }
 
 impl Progress {
@@ -57,7 +58,7 @@ impl Progress {
             Self::Planning(cause) | Self::Ready(_, cause) | Self::Routing(_, cause) => {
                 matches!(cause, ChangeReason::Config(_))
             }
-            Self::Settling(_) => true,
+            Self::Settling(..) => true,
         }
     }
 }
@@ -167,7 +168,7 @@ impl Daemon {
     pub(super) fn settled(&mut self) {
         match mem::take(&mut self.progress) {
             Progress::Ready(plan, cause) => self.route(plan, cause),
-            Progress::Settling(answer) => self.reloaded(Ok(()), answer),
+            Progress::Settling(answer, report) => self.reloaded(Ok(report), answer),
             progress => self.progress = progress,
         }
     }
@@ -208,15 +209,21 @@ impl Daemon {
         if let Some(listed) = plan.listed {
             self.discovery.listed = listed;
         }
+        // Changes are added before the fleet is handed over, because that wakes the publisher.
+        let changes = self.monitor.live.extensions.board::<FleetChanges>();
         match cause {
             ChangeReason::Config(mut settings) => {
+                changes.add_reload(plan.counts);
                 let answer = settings.answer.take();
-                self.apply(*settings, stage, routes).await?;
-                self.progress = Progress::Settling(answer);
+                let has_sources = !settings.sources.is_empty();
+                let warnings = self.apply(*settings, stage, routes).await?;
+                let report = ReloadReport { counts: plan.counts, warnings, has_sources };
+                self.progress = Progress::Settling(answer, report);
                 Ok(())
             }
             ChangeReason::Names => self.apply_stage(stage, routes).await,
             ChangeReason::Sources | ChangeReason::Share => {
+                changes.add_discovered(plan.counts);
                 self.apply_stage(stage, routes).await?;
                 self.names.follow(self.fleet.whole().host_names());
                 Ok(())

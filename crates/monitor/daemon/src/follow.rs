@@ -42,7 +42,7 @@ impl Daemon {
             let is_idle = matches!(self.progress, Progress::Idle);
             let awaits_fleet = match self.progress {
                 Progress::Ready(..) => !self.router.hops.is_busy(),
-                Progress::Settling(_) => true,
+                Progress::Settling(..) => true,
                 Progress::Idle | Progress::Planning(_) | Progress::Routing(..) => false,
             };
             // One reload at a time: otherwise the success of one could be reported after the failure of the next.

@@ -16,7 +16,7 @@ use heartprobe_incidents::IncidentSettings;
 use heartprobe_live::maintenance::MaintenanceWindows;
 use heartprobe_metrics::place::place_of;
 use heartprobe_os::{systemd, systemd::notify, threads};
-use heartprobe_web::ReloadRequest;
+use heartprobe_web::{ReloadReport, ReloadRequest};
 use probe_common::siphash::Key;
 use sd_notify::NotifyState;
 use tokio::{sync::Semaphore, task::JoinHandle, time::timeout};
@@ -89,7 +89,7 @@ pub(super) struct NewSettings {
     trace: bool,
     adopted: Vec<Adopted>,
     detail: Option<Detail>,
-    sources: Vec<Arc<TargetSource>>,
+    pub(super) sources: Vec<Arc<TargetSource>>,
     features: FeatureConfig,
     incidents: Arc<IncidentSettings>,
 
@@ -126,7 +126,11 @@ impl NewSettings {
 
 impl Daemon {
     /// Logs the result of a reload, and answers the client that asked for it. After an error nothing has changed.
-    pub(super) fn reloaded(&self, result: anyhow::Result<()>, answer: Option<ReloadRequest>) {
+    pub(super) fn reloaded(
+        &self,
+        result: anyhow::Result<ReloadReport>,
+        answer: Option<ReloadRequest>,
+    ) {
         // Incidents and the API show this text to everybody, and an error may quote a secret.
         let error = result.as_ref().err().map(|error| {
             let file = self.path.display().to_string();
@@ -135,7 +139,7 @@ impl Daemon {
         });
         self.monitor.metrics.set_reload_result(error);
         match &result {
-            Ok(()) => tracing::info!(
+            Ok(_) => tracing::info!(
                 targets = self.fleet.len(),
                 "configuration reloaded: {} targets",
                 self.fleet.len()
@@ -149,15 +153,16 @@ impl Daemon {
         }
     }
 
-    /// Applies a new configuration with its planned fleet.
+    /// Applies a new configuration with its planned fleet. Returns a warning for each key that
+    /// keeps its old value.
     pub(super) async fn apply(
         &mut self,
         new: NewSettings,
         stage: Stage,
         routes: FleetRoutes,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<Vec<String>> {
         self.adoption.set(new.adopted, new.beats);
-        self.restart_settings.warn_of_changes(&new.restart_settings);
+        let warnings = self.restart_settings.warn_of_changes(&new.restart_settings);
         // The kernel's receiver must know a key before pings are signed with it.
         self.monitor.settings.keys = new.keys;
         self.monitor.live.incidents.settings.store(new.incidents);
@@ -178,7 +183,7 @@ impl Daemon {
         self.monitor.set_trace(new.trace);
         self.features.reload(&new.features);
 
-        Ok(())
+        Ok(warnings)
     }
 }
 

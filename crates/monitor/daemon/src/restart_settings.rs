@@ -34,16 +34,21 @@ impl RestartSettings {
         Self { values, cluster: config.cluster.as_ref().map(ClusterConfig::without_keys) }
     }
 
-    /// Logs a warning for each key with another value in the new configuration.
-    pub fn warn_of_changes(&self, new: &Self) {
+    /// Logs and returns a warning for each key with another value in the new configuration.
+    pub fn warn_of_changes(&self, new: &Self) -> Vec<String> {
+        let mut warnings = Vec::new();
         for (key, value) in self.changed(new) {
-            tracing::warn!(%key, "changing {key} requires a restart; keeping {value}");
+            let warning = format!("changing {key} requires a restart; keeping {value}");
+            tracing::warn!(%key, "{warning}");
+            warnings.push(warning);
         }
         if self.cluster != new.cluster {
-            tracing::warn!(
-                "changing cluster requires a restart, except for its keys; keeping its old values"
-            );
+            let warning =
+                "changing cluster requires a restart, except for its keys; keeping its old values";
+            tracing::warn!("{warning}");
+            warnings.push(warning.to_owned());
         }
+        warnings
     }
 
     fn changed<'a>(&'a self, new: &'a Self) -> impl Iterator<Item = &'a (&'static str, String)> {

@@ -56,7 +56,8 @@ pub struct PastEvent {
     /// When it happened, ms since the Unix epoch; in JSON as in RFC 3339.
     #[serde(with = "rfc3339")]
     pub time: u64,
-    /// The group of the target; empty for maintenance, whose hosts are in `target`.
+    /// The group of the target; empty for maintenance, whose hosts are in `target`, and for a
+    /// change of the fleet, whose source is there.
     pub group: Box<str>,
     /// The target, or the one that the service is on.
     pub target: Box<str>,
@@ -222,13 +223,19 @@ impl PastEvent {
 
     /// Returns whether it is the beginning or the end of maintenance. Then `target` says which hosts that is for.
     pub fn is_maintenance(&self) -> bool {
-        self.group.is_empty()
+        self.group.is_empty() && !self.is_fleet_change()
+    }
+
+    /// Returns whether it sums up a change of this monitor's fleet. Each monitor reloads by itself,
+    /// so such an event is never copied, and no copy hides it.
+    pub fn is_fleet_change(&self) -> bool {
+        self.facts.kind == CauseKind::FleetChanged
     }
 
     /// Returns whether the event is worth listing. The addition of a target and its first reply are not.
     pub fn is_news(&self) -> bool {
         let change = (self.from, self.to);
-        self.is_maintenance()
+        self.group.is_empty()
             || self.from.is_some() && change != (Some(State::Pending), Some(State::Up))
     }
 }

@@ -87,7 +87,8 @@ fn find_own(
             // An event at the very start of recording can be stored twice.
             let is_duplicate = found.events.last().is_some_and(|last| last.id == event.id);
             let steady = event.time + skew;
-            let is_hidden = hidden.length_within(&(steady..steady + 1)) > 0;
+            let is_hidden =
+                hidden.length_within(&(steady..steady + 1)) > 0 && !event.is_fleet_change();
             let is_listed = event.id != 0 && !is_duplicate && !is_hidden;
             if is_listed && time.contains(&event.time) && is_wanted(&event) {
                 found.file = Some(file.begun);
@@ -116,4 +117,48 @@ fn find_copied(
         }
     }
     Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use heartprobe_fleet::TargetId;
+    use heartprobe_live::events::Subject;
+    use heartprobe_verdicts::{cause::Cause, verdict::State};
+
+    use super::*;
+    use crate::{copies::Excerpt, ranks::Rank, splice::Cutter};
+
+    #[test]
+    fn change_of_the_fleet_is_neither_copied_nor_hidden_by_a_copy() {
+        let subject = |group: &str, target: &str| {
+            Subject::Target(TargetId { group: group.into(), target: target.into() })
+        };
+        let death = [Some(State::Up), Some(State::Dead)];
+        let death = PastEvent::new(1, 1_100, &subject("web", "a"), death, &Cause::Missed(3));
+        let counts = Cause::FleetChanged("1 target added".into());
+        let reload = PastEvent::new(2, 1_200, &subject("", "reload"), [None, None], &counts);
+
+        let mut cutter = Cutter::new(1_000..2_000, usize::MAX);
+        cutter.push(death.clone());
+        cutter.push(reload.clone());
+        let (time, events) = cutter.finish();
+        assert_eq!(events, std::slice::from_ref(&death));
+
+        let storage = tempfile::tempdir().unwrap();
+        let folder = storage.path().join("events");
+        let start = Record::Start { at: 1_000, known_until: 0 };
+        let records = [start, Record::Event(death), Record::Event(reload)];
+        let bytes = records.map(|record| record.encode().unwrap()).concat();
+        fs::create_dir(&folder).unwrap();
+        fs::write(folder.join("1000.events"), bytes).unwrap();
+        let rank = Rank { heard: 2, monitors: 3, preference: 0 };
+        let excerpt = Excerpt { time, rank, events, spans: Vec::new(), incidents: Vec::new() };
+        copies::write(&folder, excerpt, 0).unwrap();
+
+        let found = find(&folder, u64::MAX, 0..u64::MAX, 10, PastEvent::is_news).unwrap().events;
+        let found: Vec<_> = found.iter().map(|event| (&*event.target, event.is_copy())).collect();
+        assert_eq!(found, [("reload", false), ("a", true)]);
+    }
 }

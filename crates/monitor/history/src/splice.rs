@@ -79,6 +79,9 @@ impl Cutter {
     }
 
     pub fn push(&mut self, mut event: PastEvent) {
+        if event.is_fleet_change() {
+            return;
+        }
         if self.events.len() >= self.most && event.time > self.position {
             self.time.end = self.time.end.min(event.time);
         }
@@ -141,6 +144,9 @@ impl<C> Splice<C> {
     }
 
     pub fn push_event(&mut self, event: PastEvent) {
+        if event.is_fleet_change() {
+            return;
+        }
         self.advance(event.time);
         if self.hidden_until.is_some() || !self.copies.is_empty() {
             self.own.follow(&event);

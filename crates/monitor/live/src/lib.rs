@@ -16,6 +16,7 @@ pub mod exposition;
 pub mod extension;
 pub mod flapping;
 pub mod fleet_cache;
+pub mod fleet_changes;
 pub mod identity;
 pub mod incidents;
 pub mod leadership;

@@ -5,6 +5,7 @@ mod cluster;
 mod deferred;
 mod flapping;
 mod fleet;
+mod general;
 mod last_run;
 mod maintenance;
 mod notes;
@@ -140,9 +141,11 @@ impl Publisher {
 
     fn run(mut self, messages: &mpsc::Receiver<PublisherMessage>) {
         let mut maintenance = MaintenanceEvents::new();
+        let fleet_changes = self.live.extensions.board();
         loop {
             self.live.observed.probers.turn_publisher();
             maintenance.publish(&self.live);
+            general::publish_fleet_changes(&self.live, &fleet_changes);
             let patience = if self.shared.is_due() { Duration::ZERO } else { TURN_INTERVAL };
             match threads::receive(messages, patience) {
                 Ok(PublisherMessage::UnwellBefore(unwell)) => self.last_run.set_unwell(unwell),

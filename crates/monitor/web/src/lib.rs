@@ -29,6 +29,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{get, post},
 };
+use heartprobe_fleet::ChangeCounts;
 use heartprobe_http::{access::CurrentAccess, server};
 use heartprobe_live::exposition::{self, Exporter, ScrapePart};
 use heartprobe_os::supervisor;
@@ -57,7 +58,18 @@ const BEGINS_WITHIN: Duration = Duration::from_secs(5);
 const HEALTHY: &str = "heartprobe is healthy\n";
 
 /// Asks for a reload of the configuration. Gets the result, with an error as the user should see it.
-pub type ReloadRequest = oneshot::Sender<Result<(), String>>;
+pub type ReloadRequest = oneshot::Sender<Result<ReloadReport, String>>;
+
+/// What a reload has changed.
+#[derive(Debug, Default)]
+pub struct ReloadReport {
+    /// The changes of targets.
+    pub counts: ChangeCounts,
+    /// A sentence for each key that keeps its old value until a restart.
+    pub warnings: Vec<String>,
+    /// Whether there are discovery sources. A reload does not wait for their lists.
+    pub has_sources: bool,
+}
 
 /// What the server shows and does.
 pub struct Web {
@@ -232,7 +244,15 @@ async fn reload(State(shared): State<Arc<WebState>>) -> (StatusCode, String) {
     // If sending fails, the request is dropped, and `outcome` ends with an error.
     let _ = shared.web.reload.send(request).await;
     match outcome.await {
-        Ok(Ok(())) => (StatusCode::OK, "configuration reloaded\n".to_owned()),
+        Ok(Ok(ReloadReport { counts, warnings, has_sources })) => {
+            let mut lines = vec!["configuration reloaded".to_owned(), counts.to_string()];
+            if has_sources {
+                let later = "discovery reads its lists again; heartprobe events shows its changes";
+                lines.push(later.to_owned());
+            }
+            lines.extend(warnings.iter().map(|warning| format!("warning: {warning}")));
+            (StatusCode::OK, lines.join("\n") + "\n")
+        }
         Ok(Err(error)) => {
             let failed = format!("reload failed, configuration unchanged: {error}\n");
             (StatusCode::INTERNAL_SERVER_ERROR, failed)

@@ -163,7 +163,8 @@ fn hanging_prober_is_not_healthy() {
 #[test]
 fn reload_returns_its_result() {
     let mut server = Server::start(sample());
-    let mut outcomes = [Ok(()), Err("fleet.yml:3: no such key".to_owned())].into_iter();
+    let mut outcomes =
+        [Ok(ReloadReport::default()), Err("fleet.yml:3: no such key".to_owned())].into_iter();
     let (_, mut reloads) = mpsc::channel(1);
     std::mem::swap(&mut server.reloads, &mut reloads);
     let reloader = server.runtime.spawn(async move {

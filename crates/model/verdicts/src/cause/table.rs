@@ -253,7 +253,7 @@ macro_rules! with_rows {
                 failure => failure,
             },
         }
-        /// It is no longer configured. This cause and the next three appear only in events.
+        /// It is no longer configured. This cause and the next four appear only in events.
         Removed {
             code: 0, name: "removed",
             sentence: "no longer configured",
@@ -277,6 +277,12 @@ macro_rules! with_rows {
             code: 0, name: "maintenance_ends",
             sentence: format!("maintenance has ended: {reason}"),
             words: format!("maintenance has ended: {reason}"),
+        }
+        /// A reload or discovery has changed the fleet. Holds how many targets changed, in words.
+        FleetChanged(counts: Arc<str> as Description) {
+            code: 31, name: "fleet_changed",
+            sentence: format!("the fleet has changed: {counts}"),
+            words: format!("the fleet has changed: {counts}"),
         }
     } };
 }

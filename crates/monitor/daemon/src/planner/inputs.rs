@@ -11,7 +11,7 @@ use std::{
 use anyhow::Context as _;
 use heartprobe_config::{Config, Listing, TargetSource, add_listed, patch_listed};
 use heartprobe_fleet::{
-    Adopted, Capacity, Detail, Fleet, NameHolders, Stage, TargetId, UnreadList, plan,
+    Adopted, Capacity, ChangeCounts, Detail, Fleet, NameHolders, Stage, TargetId, UnreadList, plan,
 };
 use heartprobe_kernel::Pages;
 use heartprobe_metrics::{ListId, ListProblems};
@@ -74,6 +74,8 @@ pub struct Plan {
     pub has_refused_lists: bool,
     /// What is wrong with parents, by parent.
     pub parent_problems: BTreeMap<TargetId, String>,
+    /// How the whole fleet changes.
+    pub counts: ChangeCounts,
 }
 
 impl Plan {
@@ -86,6 +88,7 @@ impl Plan {
             list_problems: None,
             has_refused_lists: false,
             parent_problems: last.unwrap_or_default(),
+            counts: ChangeCounts::default(),
         }
     }
 }
@@ -96,6 +99,15 @@ impl PlanInputs {
     /// # Errors
     /// If it exceeds a limit.
     pub fn plan(&self, desired: DesiredFleet) -> PlanResult {
+        let keeps_targets = matches!(desired, DesiredFleet::Moved | DesiredFleet::PartOf(..));
+        let mut plan = self.plan_stages(desired)?;
+        if !keeps_targets && let Some(last) = plan.stages.last() {
+            plan.counts = ChangeCounts::between(self.current.whole(), last.fleet.whole());
+        }
+        Ok(plan)
+    }
+
+    fn plan_stages(&self, desired: DesiredFleet) -> PlanResult {
         let resolve = |name: &str| self.names.both(name);
         match desired {
             DesiredFleet::Moved => {
@@ -107,7 +119,7 @@ impl PlanInputs {
             DesiredFleet::PartOf(whole, adopted) => Ok(Plan::new(self.take_part(whole, adopted)?)),
             DesiredFleet::Relisted { has_moved } => match self.patch(has_moved) {
                 Some(plan) => Ok(plan),
-                None => self.plan(DesiredFleet::Current(Vec::new())),
+                None => self.plan_stages(DesiredFleet::Current(Vec::new())),
             },
             DesiredFleet::Current(adopted) => {
                 let fleet = self.current.whole().configured().at_addresses(resolve);

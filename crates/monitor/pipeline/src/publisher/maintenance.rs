@@ -6,14 +6,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use heartprobe_fleet::TargetId;
 use heartprobe_live::{
-    events::{Event, Subject},
     maintenance::{MaintenanceWindow, MaintenanceWindows},
     snapshot::Live,
 };
-use heartprobe_os::clock;
 use heartprobe_verdicts::cause::Cause;
+
+use super::general;
 
 /// For so long after the start, windows arrive from the disk and from other monitors.
 const CATCH_UP: Duration = Duration::from_secs(10);
@@ -77,22 +76,5 @@ fn only_in<'a>(
 }
 
 fn publish(live: &Live, window: &MaintenanceWindow, cause: Cause) {
-    let event = Event {
-        sequence: 0,
-        at: clock::monotonic(),
-        time: clock::realtime(),
-        // No group has an empty name.
-        subject: Subject::Target(TargetId { group: "".into(), target: window.to_string().into() }),
-        labels: Default::default(),
-        from: None,
-        to: None,
-        cause,
-        is_flapping: false,
-        is_restated: false,
-        address: None,
-    };
-    if let Some(shared) = live.shared.get() {
-        shared.events.publish(event.clone());
-    }
-    live.events.publish(event);
+    general::publish(live, &window.to_string(), cause);
 }

@@ -39,6 +39,9 @@ pub struct EventFilter {
     /// Also the beginning and the end of maintenance.
     #[serde(default)]
     pub maintenance: bool,
+    /// Also the changes of the fleet, unless a group, a target or a state is asked for.
+    #[serde(default)]
+    pub fleet: bool,
 }
 
 pub(super) fn router() -> Router<Arc<WebState>> {
@@ -54,6 +57,12 @@ impl EventFilter {
 
     /// Returns whether an event is one of these. `meant` are the [`Self::meant_targets`].
     pub fn has(&self, meant: &[TargetId], event: &PastEvent) -> bool {
+        if event.is_fleet_change() {
+            return self.fleet
+                && self.group.is_none()
+                && self.target.is_none()
+                && self.state.is_none();
+        }
         if event.is_maintenance() {
             // Its hosts are `GROUP/TARGET` or a selector.
             let hosts = &*event.target;

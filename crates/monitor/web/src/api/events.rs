@@ -84,6 +84,7 @@ impl From<PastEvent> for ListedEvent {
 /// Which events of the past are asked for.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a parameter")]
 struct PastQuery {
     /// From this time on.
     since: Option<TimeParameter>,
@@ -98,6 +99,9 @@ struct PastQuery {
     /// Also the beginning and the end of maintenance.
     #[serde(default)]
     maintenance: bool,
+    /// Also the changes of the fleet.
+    #[serde(default)]
+    fleet: bool,
     /// Also the addition of targets and services.
     #[serde(default)]
     additions: bool,
@@ -120,6 +124,7 @@ impl PastQuery {
             target: self.target.clone(),
             state: self.state.clone(),
             maintenance: self.maintenance,
+            fleet: self.fleet,
         }
     }
 
@@ -200,7 +205,7 @@ async fn list_events(
         let (mut events, next) = find_page(&shared, &query, limit).await;
         let fleet = shared.web.exporter.live.whole_fleet();
         for ListedEvent { event, ambiguous, .. } in &mut events {
-            *ambiguous = !event.is_maintenance() && fleet.is_ambiguous(&event.group, &event.target);
+            *ambiguous = !event.group.is_empty() && fleet.is_ambiguous(&event.group, &event.target);
         }
         let begins = match next {
             Ok(None) if has_additions => read_history(&shared, history::beginning).await.ok(),
@@ -281,7 +286,9 @@ async fn find(
         .is_some_and(|event| event.time / 1_000_000 < since && board.is_in_order_since(since));
     let recent = recent.iter().rev().filter(|event| !event.is_restated);
     let recent = recent.map(|event| PastEvent::from(&**event));
-    let recent = recent.filter(|event| copied.length_within(&(event.time..event.time + 1)) == 0);
+    let recent = recent.filter(|event| {
+        event.is_fleet_change() || copied.length_within(&(event.time..event.time + 1)) == 0
+    });
     let mut events: Vec<_> = recent.filter(&is_wanted).take(limit + 1).collect();
     // Copies are only on disk, and can be newer than events in memory.
     let page_start = events.get(limit).map_or(since, |event| event.time);

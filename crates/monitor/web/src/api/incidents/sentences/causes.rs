@@ -83,6 +83,7 @@ pub fn released() -> Vec<Cause> {
         Cause::MassFailure("".into()),
         Cause::MaintenanceBegins((None, "until each host is up: a new disk".into()).into()),
         Cause::MaintenanceEnds("a new disk".into()),
+        Cause::FleetChanged("1 target added, 2 removed".into()),
         Cause::WrongKey(Cause::Missed(3).into()),
         Cause::Traced((Cause::Missed(3), PathEnd::Host(router)).into()),
     ];
