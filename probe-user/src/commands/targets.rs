@@ -9,14 +9,13 @@ use heartprobe_os::{
 };
 use heartprobe_values::table::{Alignment, write_table};
 use heartprobe_web::api::{
-    csv::csv,
     paging::PagingReport,
     targets::{TargetPage, TargetSummary},
 };
 use hyper::{Method, body::Bytes};
 
 use super::{
-    api::{ApiArgs, ApiClient, query, read},
+    api::{ApiArgs, query, read},
     words,
 };
 
@@ -71,25 +70,21 @@ impl TargetsArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
         // The list of what is down must not end within a rack.
-        let limit = self.limit.unwrap_or(if self.csv || self.state.is_some() { PAGE } else { 100 });
-        let path = |order: Option<&str>, after| {
-            let filters = query([
-                ("limit", Some(limit.to_string())),
-                ("text", self.text.clone()),
-                ("group", self.group.clone()),
-                ("label", self.label.clone()),
-                ("state", self.state.clone()),
-                ("order", order.map(str::to_owned)),
-                ("after", after),
-            ]);
-            format!("targets?{filters}")
-        };
+        let limit = self.limit.unwrap_or(if self.state.is_some() { PAGE } else { 100 });
+        let filters = query([
+            ("limit", (!self.csv).then(|| limit.to_string())),
+            ("text", self.text),
+            ("group", self.group),
+            ("label", self.label),
+            ("state", self.state),
+            ("order", self.sort),
+        ]);
+        let path = format!("targets?{filters}");
+        if self.csv {
+            return self.api.print_csv(&path);
+        }
         let api = self.api.client()?;
         let runtime = runtime()?;
-        if self.csv {
-            return runtime.block_on(print_all(&api, |after| path(None, after)));
-        }
-        let path = path(self.sort.as_deref(), None);
         let body = runtime.block_on(api.ask(Method::GET, &path, Bytes::new()));
         match body.and_then(|body| Ok((read::<TargetPage>(&body)?, body))) {
             Ok((_, body)) if self.api.is_json() => stdout::print(String::from_utf8_lossy(&body))?,
@@ -98,60 +93,6 @@ impl TargetsArgs {
         }
         Ok(ExitCode::SUCCESS)
     }
-}
-
-/// Prints all pages as comma-separated values.
-async fn print_all(
-    api: &ApiClient,
-    path: impl Fn(Option<String>) -> String,
-) -> anyhow::Result<ExitCode> {
-    let head = [
-        "group",
-        "target",
-        "address",
-        "state",
-        "since",
-        "age_seconds",
-        "cause",
-        "flapping",
-        "maintenance",
-        "rtt_seconds",
-        "jitter_seconds",
-        "loss",
-    ];
-    let mut rows = vec![head.map(str::to_owned)];
-    let mut after = None;
-    loop {
-        let page: TargetPage = match api.get(&path(after)).await {
-            Ok(page) => page,
-            Err(error) => return Ok(refuse(&error)),
-        };
-        rows.extend(page.targets.iter().map(cells));
-        stdout::print(csv(&rows))?;
-        rows.clear();
-        after = page.next;
-        if after.is_none() {
-            return Ok(ExitCode::SUCCESS);
-        }
-    }
-}
-
-fn cells(target: &TargetSummary) -> [String; 12] {
-    let number = |value: Option<f64>| value.map(|value| value.to_string()).unwrap_or_default();
-    [
-        target.id.group.to_string(),
-        target.id.target.to_string(),
-        target.address.clone().unwrap_or_default(),
-        target.verdict.state.clone(),
-        target.verdict.since.clone(),
-        target.verdict.age_seconds.to_string(),
-        target.verdict.cause.clone(),
-        target.flapping.to_string(),
-        target.maintenance.clone().unwrap_or_default(),
-        number(target.rtt_seconds),
-        number(target.jitter_seconds),
-        number(target.loss),
-    ]
 }
 
 fn list(page: &TargetPage) -> String {

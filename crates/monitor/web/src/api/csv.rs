@@ -41,16 +41,22 @@ pub fn stream(
 /// Returns rows as comma-separated values (RFC 4180). A cell that a spreadsheet would run gets an apostrophe in front: names
 /// and causes come from discovery sources and from other hosts.
 pub fn csv<const N: usize>(rows: &[[String; N]]) -> String {
-    let quoted = |cell: &String| {
-        let guard = if is_formula(cell) { "'" } else { "" };
-        if cell.contains(['"', ',', '\n', '\r']) {
-            format!("\"{guard}{}\"", cell.replace('"', "\"\""))
-        } else {
-            format!("{guard}{cell}")
+    let mut text = String::new();
+    for row in rows {
+        for (column, cell) in row.iter().enumerate() {
+            if column > 0 {
+                text.push(',');
+            }
+            let guard = if is_formula(cell) { "'" } else { "" };
+            if cell.bytes().any(|byte| matches!(byte, b'"' | b',' | b'\n' | b'\r')) {
+                text.extend(["\"", guard, &cell.replace('"', "\"\""), "\""]);
+            } else {
+                text.extend([guard, cell]);
+            }
         }
-    };
-    let line = |row: &[String; N]| row.each_ref().map(quoted).join(",") + "\n";
-    rows.iter().map(line).collect()
+        text.push('\n');
+    }
+    text
 }
 
 fn is_formula(cell: &str) -> bool {

@@ -40,12 +40,23 @@ impl TargetMatcher<'_> {
         &self,
         overview: &'b Overview<'_>,
     ) -> Box<dyn Iterator<Item = (TargetIndex, &'b Target)> + 'b> {
+        self.candidates_from(overview, TargetIndex(0))
+    }
+
+    /// Returns the candidates from `start` on, without a look at the targets before it.
+    pub fn candidates_from<'b>(
+        &self,
+        overview: &'b Overview<'_>,
+        start: TargetIndex,
+    ) -> Box<dyn Iterator<Item = (TargetIndex, &'b Target)> + 'b> {
+        let with_target = |index| Some((index, overview.fleet.target(index)?));
         let Some(states) = self.states.filter(|states| !states.contains(State::Up)) else {
-            return Box::new(overview.fleet.iter());
+            let indexes = (start.0..overview.fleet.targets.len() as u32).map(TargetIndex);
+            return Box::new(indexes.filter_map(with_target));
         };
         let lossy = states.has_lossy.then(|| overview.lossy_targets());
         let indexes = union(&[&overview.other_than_up(), &lossy.unwrap_or_default()]).into_iter();
-        Box::new(indexes.filter_map(|index| Some((index, overview.fleet.target(index)?))))
+        Box::new(indexes.skip_while(move |&index| index < start).filter_map(with_target))
     }
 
     /// Returns the wanted ones of these targets. It ends early if the client has left; call [`Self::check`] afterwards.

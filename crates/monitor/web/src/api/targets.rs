@@ -1,5 +1,7 @@
 //! The list of targets with their verdicts.
 
+mod table;
+
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{
@@ -24,7 +26,9 @@ use serde::{Deserialize, Serialize};
 pub use super::measures::PingMark;
 use super::{
     actions::effects_on,
-    answer, measures,
+    answer,
+    csv::AnswerFormat,
+    measures,
     paging::PagingReport,
     parameters::{PageSize, Position, Selector, StateList},
     selection::{Order, TargetMatcher, TextMatcher, find_group},
@@ -181,9 +185,11 @@ struct TargetFilter {
     maintenance: Option<bool>,
     /// Behind a dead parent, or not.
     behind: Option<bool>,
-    /// At most this many.
+    /// At most this many; as CSV usually all.
+    limit: Option<PageSize>,
+    /// As JSON or CSV.
     #[serde(default)]
-    limit: PageSize,
+    format: AnswerFormat,
     /// The next page: `next` of the answer before.
     after: Option<Position>,
     /// All but the first of them.
@@ -418,12 +424,26 @@ async fn list_targets(
     Shared(shared): Shared<Arc<WebState>>,
     Query(filter): Query<TargetFilter>,
 ) -> Result<Response, Problem> {
+    if filter.format == AnswerFormat::Csv {
+        return table::stream(shared.web.exporter.live.clone(), filter);
+    }
     let overview = shared.web.exporter.live.overview();
-    Ok(answer(&find(&overview, &filter)?))
+    let PageSize(limit) = filter.limit.unwrap_or_default();
+    let (found, next) = find(&overview, &filter, limit)?;
+    let summary = |index| TargetSummary::of(&overview, index, filter.sparkline.into());
+    Ok(answer(&TargetPage {
+        fleet: overview.fleet.version,
+        next: next.map(|next| next.to_string()),
+        targets: found.into_iter().filter_map(summary).collect(),
+    }))
 }
 
-fn find(overview: &Overview<'_>, filter: &TargetFilter) -> Result<TargetPage, Problem> {
-    let PageSize(limit) = filter.limit;
+/// Returns up to `limit` wanted targets, and where the next ones begin.
+fn find(
+    overview: &Overview<'_>,
+    filter: &TargetFilter,
+    limit: usize,
+) -> Result<(Vec<TargetIndex>, Option<u32>), Problem> {
     let group = filter.group.as_deref();
     let group = group.map(|name| find_group(&overview.fleet, name));
     let text = filter.text.as_deref().map(TextMatcher::new);
@@ -441,9 +461,11 @@ fn find(overview: &Overview<'_>, filter: &TargetFilter) -> Result<TargetPage, Pr
     let after = filter.after.map(|after| after.0);
     let skip = filter.skip.0 as usize;
     // In an order of its own, a page begins after so many targets; otherwise after the one with this number.
-    let first = after.filter(|_| filter.order.is_none());
-    let targets = matcher.candidates(overview);
-    let targets = targets.filter(|(index, _)| first.is_none_or(|first| index.0 > first));
+    let start = match (after, filter.order) {
+        (Some(after), None) => after + 1,
+        _ => 0,
+    };
+    let targets = matcher.candidates_from(overview, TargetIndex(start));
     let wanted = matcher.filter(overview, targets);
     let (mut found, next) = if let Some(order) = filter.order {
         let first = skip + after.unwrap_or(0) as usize;
@@ -457,12 +479,5 @@ fn find(overview: &Overview<'_>, filter: &TargetFilter) -> Result<TargetPage, Pr
     matcher.check()?;
     let has_more = found.len() > limit;
     found.truncate(limit);
-    let targets = found.into_iter();
-    Ok(TargetPage {
-        fleet: overview.fleet.version,
-        next: next.filter(|_| has_more).map(|next| next.to_string()),
-        targets: targets
-            .filter_map(|index| TargetSummary::of(overview, index, filter.sparkline.into()))
-            .collect(),
-    })
+    Ok((found, if has_more { next } else { None }))
 }

@@ -166,3 +166,65 @@ fn icmp_targets_have_no_port() {
         server.stop();
     }
 }
+
+/// Returns the rows of CSV that the pages in JSON stand for. Both are without `age_seconds`.
+fn rows_of_pages(server: &Server, filter: &str) -> Vec<String> {
+    let columns = "group target address state since cause flapping maintenance rtt_seconds \
+                   jitter_seconds loss";
+    let columns: Vec<_> = columns.split(' ').collect();
+    let mut rows = vec![columns.join(",")];
+    let mut after = String::new();
+    loop {
+        let page = json(server, &format!("targets?limit=700&{filter}{after}"));
+        for target in page["targets"].as_array().unwrap() {
+            let cell = |column: usize| match &target[columns[column]] {
+                Value::Null => String::new(),
+                Value::String(text) => text.clone(),
+                Value::Number(number) => number.as_f64().unwrap().to_string(),
+                other => other.to_string(),
+            };
+            let row: [String; 11] = std::array::from_fn(cell);
+            rows.push(crate::api::csv::csv(&[row]).trim_end().to_owned());
+        }
+        match page["next"].as_str() {
+            Some(next) => after = format!("&after={next}"),
+            None => return rows,
+        }
+    }
+}
+
+fn split_unquoted(text: &str, separator: char) -> Vec<&str> {
+    let mut is_quoted = false;
+    let parts = text.split(|c| {
+        is_quoted ^= c == '"';
+        c == separator && !is_quoted
+    });
+    parts.collect()
+}
+
+#[test]
+fn csv_has_the_fields_of_all_pages() {
+    let racks =
+        || crate::testing::labelled((0..2_500).map(|host| ("rack", (host % 2).to_string())));
+    for (exporter, filter, count) in [
+        (sample(), "", sample().live.fleet.load().len()),
+        (racks(), "", 2_500),
+        (racks(), "label=rack%3D1", 1_250),
+        (racks(), "state=pending", 2_500),
+        (racks(), "state=dead", 0),
+    ] {
+        let mut server = Server::start(exporter);
+        let answer = server.get(&format!("/api/v1/targets?format=csv&{filter}"));
+        let rows = split_unquoted(answer.text().trim_end(), '\n').into_iter().map(|row| {
+            let mut cells = split_unquoted(row, ',');
+            let age = cells.remove(5);
+            assert!(age == "age_seconds" || age.parse::<f64>().is_ok(), "{row}");
+            cells.join(",")
+        });
+        let rows: Vec<_> = rows.collect();
+        assert_eq!(rows, rows_of_pages(&server, filter), "{filter}");
+        assert_eq!(rows.len(), 1 + count, "{filter}");
+        assert_eq!(server.get("/api/v1/targets?format=csv&group=nobody").status, 404);
+        server.stop();
+    }
+}
