@@ -13,7 +13,8 @@ use axum::{
 };
 use heartprobe_fleet::{Fleet, Service, Target, TargetId};
 use heartprobe_http::problem::Problem;
-use heartprobe_live::{action_reports::ActionEffect, ranking::sort_by_rank};
+use heartprobe_live::{action_reports::ActionEffect, ranking::FirstByRank};
+use probe_common::index::ServiceIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -94,28 +95,32 @@ async fn list_services(
     let name = filter.name.as_deref();
     name.map(|name| check_name(fleet, name)).transpose()?;
     let text = filter.text.as_deref().map(TextMatcher::new).transpose()?;
-    let is_wanted = |number, service: &Service, target: &Target| {
-        let state = overview.service_verdict(number).state();
+    let is_wanted = |service: &Service, target: &Target| {
         let has_text = |text: &TextMatcher| text.is_in(&service.name) || text.is_in_target(target);
         name.is_none_or(|name| *service.name == *name)
             && group.is_none_or(|group| group == fleet.class_of(target).group)
-            && filter.state.as_ref().is_none_or(|states| states.contains(state))
             && text.as_ref().is_none_or(has_text)
     };
-    let found = fleet.services().filter_map(|(number, service)| {
-        let target = fleet.host_of(service)?;
-        is_wanted(number, service, target).then_some((number, target))
-    });
-    let mut found: Vec<_> = found.collect();
-    sort_by_rank(&mut found, |&(number, _)| {
-        let verdict = overview.service_verdict(number);
-        let is_last = name.is_some() && verdict.state().is_up();
-        (i128::from(is_last) << 64) - i128::from(verdict.since().0)
-    });
     let PageSize(limit) = filter.limit;
     let first = filter.after.0 as usize;
-    let page = found.iter().skip(first).take(limit);
-    let services = page.filter_map(|&(number, target)| {
+    let mut found = FirstByRank::new(first + limit + 1);
+    for number in (0..fleet.services.len() as u32).map(ServiceIndex) {
+        let verdict = overview.service_verdict(number);
+        let is_last = name.is_some() && verdict.state().is_up();
+        let rank = (i128::from(is_last) << 64) - i128::from(verdict.since().0);
+        // The verdict alone rules out most services, without a look at their hosts.
+        if found.admits(rank)
+            && filter.state.as_ref().is_none_or(|states| states.contains(verdict.state()))
+            && let Some(service) = fleet.service(number)
+            && fleet.host_of(service).is_some_and(|target| is_wanted(service, target))
+        {
+            found.push(rank, number.0);
+        }
+    }
+    let found = found.into_indexes();
+    let page = found.iter().skip(first).take(limit).copied().map(ServiceIndex);
+    let services = page.filter_map(|number| {
+        let target = fleet.host_of(fleet.service(number)?)?;
         let id = fleet.id_of(target);
         let report = ServiceReport::of(&overview, number)?;
         let mut actions = effects_on(&overview, fleet.find(&id)?);
