@@ -181,3 +181,14 @@ fn group_with_agents_that_is_added_to_an_import_gets_signed_pings() {
     assert_eq!(check(""), ("heartprobe".to_owned(), false));
     assert_eq!(check("probe: icmp, "), ("icmp".to_owned(), true));
 }
+
+#[test]
+fn more_groups_than_a_monitor_takes_are_refused() {
+    let folder = folder();
+    let file = folder.path().join("smokeping_prober.yml");
+    fs::write(&file, format!("targets:\n{}", "- host: 192.0.2.1\n".repeat(65_537))).unwrap();
+    let output = run(&["import", "smokeping-prober", file.to_str().unwrap()]);
+    let said = String::from_utf8(output.stderr).unwrap();
+    assert!(said.contains("65537 groups, and a monitor takes 65536"), "{said}");
+    assert_eq!((output.status.code(), output.stdout.len()), (Some(2), 0));
+}

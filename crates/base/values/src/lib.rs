@@ -7,6 +7,7 @@ pub mod address;
 pub mod duration;
 pub mod egress;
 pub mod host_name;
+pub mod length;
 pub mod moment;
 pub mod sample;
 pub mod size;

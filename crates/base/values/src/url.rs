@@ -2,7 +2,10 @@
 
 use std::borrow::Cow;
 
-use super::address::{self, AddressError, ParsedAddress};
+use super::{
+    address::{self, AddressError, ParsedAddress},
+    length::{self, TooLong},
+};
 
 /// The parts of a URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +33,9 @@ pub enum UrlError {
     /// The path has characters that a request line cannot carry.
     #[error("the path has spaces or other characters that need percent-encoding, as in %20")]
     UnencodedPath,
+    /// The URL or the path is above the limit.
+    #[error("the URL is {0}")]
+    TooLong(#[from] TooLong),
 }
 
 impl From<UrlError> for String {
@@ -42,7 +48,10 @@ impl From<UrlError> for String {
 pub fn parse(text: &str) -> Option<Result<ProbeUrl<'_>, UrlError>> {
     let (scheme, rest) = text.split_once("://")?;
     let is_https = scheme.eq_ignore_ascii_case("https");
-    (is_https || scheme.eq_ignore_ascii_case("http")).then(|| parse_rest(is_https, rest))
+    (is_https || scheme.eq_ignore_ascii_case("http")).then(|| {
+        length::check(text)?;
+        parse_rest(is_https, rest)
+    })
 }
 
 fn parse_rest(is_https: bool, rest: &str) -> Result<ProbeUrl<'_>, UrlError> {
@@ -65,6 +74,7 @@ fn parse_rest(is_https: bool, rest: &str) -> Result<ProbeUrl<'_>, UrlError> {
 
 /// Checks that a path, with its query if any, is valid in an HTTP request line.
 pub fn check_path(path: &str) -> Result<(), UrlError> {
+    length::check(path)?;
     if !path.starts_with('/') {
         return Err(UrlError::RelativePath);
     }

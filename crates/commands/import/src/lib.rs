@@ -28,6 +28,8 @@ use std::{
 
 use anyhow::anyhow;
 use foldhash::{HashSet, HashSetExt as _};
+use heartprobe_config::MOST_TARGETS;
+use heartprobe_fleet::MOST_GROUPS;
 use heartprobe_os::{program::refuse, stdout, text::Encoding};
 use heartprobe_values::is_invisible;
 use heartprobe_yaml::problem::{self, Errors, Place, Problems};
@@ -155,6 +157,9 @@ impl ImportArgs {
             let lines: Vec<_> = [what].into_iter().chain(reasons).collect();
             return Ok(Err(lines.join("\n")));
         }
+        if let Some(excess) = describe_excess(&groups) {
+            return Ok(Err(excess));
+        }
         let mut names = HashSet::new();
         for group in &mut groups {
             let mut name = group.name.replace(is_invisible, " ");
@@ -207,6 +212,18 @@ impl ImportArgs {
         }
         Ok(read)
     }
+}
+
+/// Says which limit of a monitor the groups exceed. Checking such a configuration would take long.
+fn describe_excess(groups: &[ImportedGroup]) -> Option<String> {
+    let written = groups.iter().filter(|group| !group.is_empty()).count();
+    let targets = groups.iter().flat_map(ImportedGroup::addresses).count();
+    let limits = [(written, MOST_GROUPS, "groups"), (targets, MOST_TARGETS, "targets")];
+    let (count, limit, what) = limits.into_iter().find(|(count, limit, _)| count > limit)?;
+    Some(format!(
+        "these files would make {count} {what}, and a monitor takes {limit}; split the files, or \
+         merge entries that have the same settings"
+    ))
 }
 
 fn is_comment(line: &str) -> bool {

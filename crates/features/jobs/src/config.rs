@@ -19,7 +19,7 @@ use heartprobe_incident_types::Severity;
 use heartprobe_os::clock;
 use heartprobe_values::{
     duration::rounded,
-    host_name,
+    host_name, length,
     table::{Alignment, write_table},
 };
 use heartprobe_yaml::{Field, keys};
@@ -285,6 +285,7 @@ fn read_secret(field: &Field<'_>) -> Option<String> {
 /// Reads `name` or `host`.
 fn read_name(field: &Field<'_>) -> Option<String> {
     let name = read_line(field)?;
+    field.accept(length::check(&name))?;
     if name.contains('/') {
         return field.refuse(format!("the {} of a job cannot contain /", field.name()));
     }

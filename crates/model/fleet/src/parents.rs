@@ -16,8 +16,11 @@ type Parents = Box<[Option<TargetIndex>]>;
 /// The parents of each class, computed on first use.
 pub(super) type ParentsOfClasses = OnceLock<Vec<Parents>>;
 
+/// How deep parents may nest.
+const MAX_DEPTH: u32 = 16;
+
 /// How many levels of ancestors can cut a host off.
-const MAX_LEVELS: u32 = 17;
+const MAX_LEVELS: u32 = MAX_DEPTH + 1;
 
 /// What is known of a parent itself, whatever its own parents do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,16 +102,26 @@ impl Fleet {
         }
     }
 
-    /// Returns a message for each parent that is missing from the fleet or forms a cycle. A shard reports nothing, because other
-    /// monitors may have the parent.
+    /// Returns a message for each parent that is missing from the fleet, forms a cycle or nests too
+    /// deep. A shard reports nothing, because other monitors may have the parent.
     pub fn parent_problems(&self) -> BTreeMap<TargetId, String> {
         let mut problems = BTreeMap::new();
-        let targets = self.targets.iter().flatten();
-        let has_any = self.classes.iter().any(|class| !class.parents.is_empty());
-        for target in targets.take_while(|_| has_any && self.part.is_none()) {
+        if self.part.is_some() || self.classes.iter().all(|class| class.parents.is_empty()) {
+            return problems;
+        }
+        let depths = self.depths();
+        let is_deepest_allowed = |parent| {
+            self.target(parent).is_some_and(|parent| depths[parent.class.get()] == MAX_DEPTH)
+        };
+        let too_deep = format!(
+            "has {MAX_DEPTH} levels of parents itself, which is the limit, so the hosts below it can \
+             count as dead when a parent at the top dies; shorten the chain"
+        );
+        for target in self.targets.iter().flatten() {
             let found = self.parents(target.class);
             for (at, parent) in self.class_of(target).parents.iter().enumerate() {
                 let what = match found.get(at) {
+                    Some(&Some(parent)) if is_deepest_allowed(parent) => &too_deep,
                     Some(Some(_)) => continue,
                     Some(None) if parent.group.is_empty() => {
                         "is not the name of exactly one target, and counts as alive"
@@ -129,6 +142,23 @@ impl Fleet {
             }
         }
         problems
+    }
+
+    /// Returns how many levels of parents each class has, up to [`MAX_LEVELS`].
+    fn depths(&self) -> Vec<u32> {
+        let mut depths = vec![0; self.classes.len()];
+        for _ in 0..MAX_LEVELS {
+            let depth = |class| {
+                let above = self.classes_above(self.parents(ClassIndex(class as u16)));
+                above.map(|above| depths[above.get()] + 1).max().unwrap_or(0)
+            };
+            let deeper: Vec<_> = (0..depths.len()).map(depth).collect();
+            if deeper == depths {
+                break;
+            }
+            depths = deeper;
+        }
+        depths
     }
 
     /// Returns the classes of these parents.
@@ -163,6 +193,32 @@ where
 mod tests {
     use super::*;
     use crate::Name;
+
+    #[test]
+    fn chain_above_the_limit_gets_one_warning() {
+        let problems = |parents: u16| {
+            let id = |host: u16| TargetId { group: "g".into(), target: host.to_string().into() };
+            let class = |host: u16| Class {
+                parents: host.checked_sub(1).map(id).into_iter().collect(),
+                ..Class::default()
+            };
+            let target = |host: u16| Target {
+                name: Name::Given(host.to_string().into()),
+                class: ClassIndex(host),
+                ..Target::default()
+            };
+            let fleet = Fleet {
+                classes: (0..=parents).map(class).collect(),
+                ..Fleet::of_group("g", (0..=parents).map(target).map(Some).collect())
+            };
+            fleet.parent_problems().into_values().collect::<Vec<_>>()
+        };
+        assert_eq!(problems(16), [""; 0]);
+        for parents in [17, 24] {
+            let [warning] = &problems(parents)[..] else { panic!("{:?}", problems(parents)) };
+            assert!(warning.starts_with("g/17: its parent g/16 has 16 levels"), "{warning}");
+        }
+    }
 
     #[test]
     fn target_is_never_its_own_parent() {

@@ -3,7 +3,7 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use heartprobe_fleet::{Group, MinUp};
-use heartprobe_values::is_invisible;
+use heartprobe_values::{is_invisible, length};
 use heartprobe_yaml::{
     Field, keys,
     problem::{INVISIBLE, Place},
@@ -122,6 +122,8 @@ fn read_name<'a>(field: &Field<'a>, names: &mut HashMap<String, Place>) -> Optio
         field.report("empty; a group needs a name");
     } else if name.contains(is_invisible) {
         field.report(INVISIBLE);
+    } else if let Err(error) = length::check(name) {
+        field.report(error);
     } else if let Some(&first) = names.get(name) {
         let first = field.problems.name(first);
         field.report(format!(

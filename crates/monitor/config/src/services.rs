@@ -3,7 +3,7 @@
 use std::{collections::HashMap, ops::RangeInclusive, sync::Arc, time::Duration};
 
 use heartprobe_fleet::ExpectedService;
-use heartprobe_values::{duration::show, is_invisible};
+use heartprobe_values::{duration::show, is_invisible, length};
 use heartprobe_verdicts::session::SessionPolicy;
 use heartprobe_yaml::{
     Field, keys,
@@ -73,6 +73,8 @@ pub(super) fn read_list(field: &Field<'_>) -> Arc<[ConfiguredService]> {
             item.refuse("empty; a service needs a name")
         } else if name.contains(is_invisible) {
             item.refuse(INVISIBLE)
+        } else if let Err(error) = length::check(name) {
+            item.refuse(error)
         } else if let Some(&first) = known.get(name) {
             let first = item.problems.name(first);
             item.refuse(format!("duplicate service {name:?}: already defined at {first}"))

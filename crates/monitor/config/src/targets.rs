@@ -9,7 +9,7 @@ use heartprobe_fleet::{
 use heartprobe_http::redact;
 use heartprobe_probes::settings::HttpSettings;
 use heartprobe_values::{
-    address, address::AddressKind, egress::AddressFamily, host_name, is_invisible, url,
+    address, address::AddressKind, egress::AddressFamily, host_name, is_invisible, length, url,
     url::ProbeUrl,
 };
 use heartprobe_yaml::{
@@ -425,6 +425,8 @@ fn read_name<'a>(field: &Field<'a>) -> Option<&'a str> {
         field.report("empty; write a name, or remove the key");
     } else if name.contains(is_invisible) {
         field.report(INVISIBLE);
+    } else if let Err(error) = length::check(name) {
+        field.report(error);
     }
     Some(name)
 }

@@ -2,6 +2,7 @@ mod beats;
 mod clusters;
 mod encodings;
 mod files;
+mod limits;
 mod lists;
 mod mappings;
 mod namesakes;

@@ -8,6 +8,8 @@ use heartprobe_import::table::{OpenQuote, Row};
 pub(super) enum OutageFileError {
     #[error("{0}")]
     Read(#[from] io::Error),
+    #[error("{0}; replay a shorter period")]
+    TooLarge(io::Error),
     #[error("{0}")]
     Encoding(String),
     #[error("no line has the headings target, start and end; add them as the first line")]

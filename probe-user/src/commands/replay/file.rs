@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeSet, HashMap},
-    fs,
+    io,
     path::Path,
 };
 
@@ -10,9 +10,13 @@ use heartprobe_fleet::{Fleet, TargetId};
 use heartprobe_history::PastEvent;
 use heartprobe_import::table::{self, DELIMITERS, HEADER_WITHIN, Row};
 use heartprobe_incidents::{IncidentKind, replay::Outage};
+use heartprobe_os::files;
 use heartprobe_verdicts::{cause::CauseFacts, verdict::State};
 
 use super::{ALWAYS, Outages, error::OutageFileError, events, maintenance, times::TimeReader};
+
+/// The largest file. The events of a full history of the default size take half of that.
+const MAX_BYTES: u64 = 256 << 20;
 
 // The headings of each column as `table::key` returns them, the best first.
 const TARGET: &[&str] = &["target", "host", "hostname", "node", "server", "device", "name"];
@@ -65,7 +69,11 @@ impl Headings {
 }
 
 pub(super) fn read(path: &Path, fleet: &Fleet) -> Result<Outages, OutageFileError> {
-    let text = table::decode(&fs::read(path)?).map_err(OutageFileError::Encoding)?;
+    let bytes = files::read(path, MAX_BYTES).map_err(|error| match error.kind() {
+        io::ErrorKind::FileTooLarge => OutageFileError::TooLarge(error),
+        _ => OutageFileError::Read(error),
+    })?;
+    let text = table::decode(&bytes).map_err(OutageFileError::Encoding)?;
     parse(&text, fleet)
 }
 

@@ -221,3 +221,11 @@ fn window_of_a_parent_covers_hosts_that_return_late_but_no_lone_death() {
     all.sort_unstable();
     assert_eq!(notified(&events(&all)), [""; 0]);
 }
+
+#[test]
+fn file_above_the_limit_is_refused() {
+    let large = tempfile::NamedTempFile::new().unwrap();
+    large.as_file().set_len((256 << 20) + 1).unwrap();
+    let error = file::read(large.path(), &Fleet::default()).err().unwrap();
+    assert_eq!(error.to_string(), "it is larger than 256 MiB; replay a shorter period");
+}

@@ -11,13 +11,13 @@ use heartprobe_fleet::{
 use heartprobe_http::redact;
 use heartprobe_yaml::{
     Node, Value,
-    problem::{INVISIBLE, Path, Place, Problems},
+    problem::{Path, Place, Problems},
     section::{get, list, mapping, named_values, text},
 };
 
 use crate::{
     TargetHost,
-    labels::{self, check_name, has_label, one_line, unreserved},
+    labels::{self, check_count, check_name, has_label, read_value, unreserved},
     listing::{ListedTarget, Listing, Skipped},
     targets::{ItemError, Targets},
 };
@@ -106,7 +106,13 @@ impl<'a> ListReader<'a> {
         let targets_path = path.key("targets");
         let labels_path = path.key("labels");
         let has_rules = !self.trial.rules.relabel.is_empty();
-        let shared = (!has_rules).then(|| self.label_set(&labels, &labels_path));
+        let shared = if has_rules {
+            None
+        } else if let Some(set) = self.label_set(&labels, &labels_path) {
+            Some(set)
+        } else {
+            return;
+        };
         let virtual_host =
             labels.iter().find(|label| label.name == VIRTUAL_HOST && !label.value.is_empty());
         for (index, node) in targets.iter().enumerate() {
@@ -193,9 +199,12 @@ impl<'a> ListReader<'a> {
             return None;
         };
         let name = labels.remove(NAME).unwrap_or_default();
-        let Some(name) = one_line(&name) else {
-            self.skipped.add(place, labels_path.key(NAME), INVISIBLE);
-            return None;
+        let name = match read_value(&name) {
+            Ok(name) => name,
+            Err(what) => {
+                self.skipped.add(place, labels_path.key(NAME), what);
+                return None;
+            }
         };
         let target = ListedTarget {
             text: address.trim().to_owned().into(),
@@ -207,24 +216,28 @@ impl<'a> ListReader<'a> {
                 .map(|host| host.clone().into()),
         };
         let labels = labels.iter().map(|(name, value)| Label { name, value, place });
-        Some((target, self.label_set(&labels.collect::<Vec<_>>(), labels_path)))
+        Some((target, self.label_set(&labels.collect::<Vec<_>>(), labels_path)?))
     }
 
     /// Returns the valid labels, without those that Prometheus uses internally or that are empty.
-    fn label_set(&mut self, labels: &[Label<'_>], path: &Path<'_>) -> LabelSet {
+    /// Returns `None` if there are too many, and the entry is skipped.
+    fn label_set(&mut self, labels: &[Label<'_>], path: &Path<'_>) -> Option<LabelSet> {
         let of_group = &self.trial.rules.labels;
         let used = || {
             let is_used =
                 |label: &&Label<'_>| !label.name.starts_with("__") && !label.value.is_empty();
             labels.iter().filter(is_used)
         };
+        if let Err(what) = check_count(used().count()) {
+            self.skipped.add(labels[0].place, path, what);
+            return None;
+        }
         let is_taken =
             |name: &str| used().any(|label| label.name == name) || has_label(of_group, name);
         let mut set = Vec::with_capacity(labels.len());
         for label in used() {
             let name = unreserved(label.name, is_taken);
-            let value = check_name(&name, of_group)
-                .and_then(|()| one_line(label.value).ok_or_else(|| INVISIBLE.to_owned()));
+            let value = check_name(&name, of_group).and_then(|()| read_value(label.value));
             match value {
                 Ok(value) if value.is_empty() => {}
                 Ok(value) => set.push((self.intern(&name), self.intern(&value))),
@@ -232,11 +245,11 @@ impl<'a> ListReader<'a> {
             }
         }
         if let Some(known) = self.sets.get(&*set) {
-            return known.clone();
+            return Some(known.clone());
         }
         let set = LabelSet::from(set);
         self.sets.insert(set.clone());
-        set
+        Some(set)
     }
 
     fn intern(&mut self, text: &str) -> Arc<str> {

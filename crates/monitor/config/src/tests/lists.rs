@@ -10,7 +10,11 @@ use super::{
 };
 
 /// Returns the targets of a group with this list, and why entries are skipped.
-fn listed(group: &str, name: &str, list: &str) -> Result<(Vec<String>, Vec<String>), String> {
+pub(super) fn listed(
+    group: &str,
+    name: &str,
+    list: &str,
+) -> Result<(Vec<String>, Vec<String>), String> {
     let group = format!("file_sd_configs: [{{files: [t/{name}]}}], {group}");
     let (folder, config) = folder(&group, &[(name, list)]);
     let file = folder.path().join("t").join(name);
