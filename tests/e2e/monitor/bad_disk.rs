@@ -22,7 +22,7 @@ use crate::hosts::jobs::until_job;
 const SHOP: &str = "198.19.3.1";
 
 /// What the warning calls the state of each owner, and the file that has it.
-const OWNERS: [(&str, &str); 15] = [
+const OWNERS: [(&str, &str); 16] = [
     ("certificates", "certificates.json.gz"),
     ("counters", "counters.gz"),
     ("delay history", "latency"),
@@ -33,6 +33,7 @@ const OWNERS: [(&str, &str); 15] = [
     ("maintenance", "maintenance.json"),
     ("name holders", "name-holders.json.gz"),
     ("progress of actions", "actions/fence.json"),
+    ("roster", "roster"),
     ("runs of jobs", "jobs.json.gz"),
     ("start times", "starts.json.gz"),
     ("steps of actions", "action-steps.jsonl"),

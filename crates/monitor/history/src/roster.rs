@@ -19,7 +19,7 @@ use std::{
 use heartprobe_fleet::{Fleet, label_texts};
 use heartprobe_live::maintenance::TargetsInMaintenance;
 use heartprobe_os::files::{remove_unfinished, set_aside};
-use heartprobe_storage::damage::Damage;
+use heartprobe_storage::{damage::Damage, faults};
 use probe_common::index::TargetIndex;
 
 use self::open::{OpenSpans, SpanChange};
@@ -50,6 +50,14 @@ pub(super) struct Listing {
     pub maintenance: Option<Arc<TargetsInMaintenance>>,
 }
 
+/// Returns the file with the open spans of a kind.
+fn open_file(kind: SpanKind, folder: &Path) -> PathBuf {
+    folder.join(match kind {
+        SpanKind::Members => "members.1",
+        SpanKind::Maintenance => "maintenance.1",
+    })
+}
+
 impl Listing {
     /// Returns the listing of members and the listing of maintenance.
     pub fn of(fleet: &Arc<Fleet>, maintenance: &Arc<TargetsInMaintenance>) -> [Self; 2] {
@@ -62,7 +70,8 @@ impl Listing {
     }
 
     fn file(&self, folder: &Path) -> PathBuf {
-        folder.join(if self.maintenance.is_some() { "maintenance.1" } else { "members.1" })
+        let is_maintenance = self.maintenance.is_some();
+        open_file(if is_maintenance { SpanKind::Maintenance } else { SpanKind::Members }, folder)
     }
 
     fn is_same(&self, other: &Self) -> bool {
@@ -242,6 +251,7 @@ impl Listing {
         remove_unfinished(&file);
         if open.is_none() && file.exists() {
             let aside = set_aside(&file)?;
+            faults::report_loss(&file, CONTENT);
             tracing::warn!(
                 "{} is damaged: it is set aside as {}, and reports may lack {CONTENT}",
                 file.display(),

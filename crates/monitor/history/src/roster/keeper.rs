@@ -7,9 +7,10 @@ use std::{
 
 use heartprobe_live::snapshot::Live;
 use heartprobe_os::threads;
+use heartprobe_storage::faults::WriteStatus;
 use tokio::time::sleep;
 
-use super::{Listing, PlannedWork, folder};
+use super::{Listing, PlannedWork, folder, open_file};
 use crate::{
     HistoryBoard, HistoryFolder,
     journal::{Journal, SpanKind},
@@ -47,7 +48,7 @@ async fn keep(kind: SpanKind, live: &Live, events: &HistoryFolder) {
     let board = live.extensions.board::<HistoryBoard>();
     let mut recorded = None::<Listing>;
     let mut first_append = None::<Instant>;
-    let mut has_failed = false;
+    let status = WriteStatus::new(open_file(kind, &folder(&events.path)), "roster");
     let mut planned = PlannedWork::default();
     loop {
         sleep(INTERVAL).await;
@@ -80,7 +81,7 @@ async fn keep(kind: SpanKind, live: &Live, events: &HistoryFolder) {
         });
         match written.await.flatten() {
             Ok((membership, has_appended)) => {
-                has_failed = false;
+                status.succeed();
                 first_append = has_appended.then(|| first_append.unwrap_or(began));
                 if kind == SpanKind::Members {
                     // If the events were deleted, the skew went with them, and hosts would not
@@ -91,11 +92,7 @@ async fn keep(kind: SpanKind, live: &Live, events: &HistoryFolder) {
                 sleep(began.elapsed() * PAUSE).await;
             }
             Err(error) => {
-                if !std::mem::replace(&mut has_failed, true) {
-                    tracing::warn!(
-                        "cannot record the roster: {error}; reports may lack removed hosts and maintenance. Check --storage.path"
-                    );
-                }
+                status.fail(&error);
                 recorded = None;
                 sleep(RETRY_INTERVAL).await;
             }
