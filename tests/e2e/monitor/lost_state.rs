@@ -37,6 +37,7 @@ fn page_of_a_job_is_closed_and_not_resolved_if_its_file_is_damaged_or_missing() 
         });
         let end = site.messages_with("page end").remove(0);
         assert!(end.starts_with("page end to=unknown job=backup"), "{end}");
+        assert!(end.ends_with("has lost its stored state"), "{end}");
 
         // A recovery that this run sees is one.
         site.run_job("false");

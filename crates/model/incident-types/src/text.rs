@@ -396,6 +396,10 @@ fn afterword(incident: &Incident, is_for_note: bool) -> Vec<String> {
             return "the group has not recovered, but is in maintenance or no longer needed"
                 .to_owned();
         }
+        if incident.headline.scope.finding().is_some() {
+            return "no recovery was seen, because the monitor has lost its stored state"
+                .to_owned();
+        }
         // `compat::withdrawn` reads these words in stored reports, so they must not change.
         let count = number(incident.withdrawn);
         format!("{count} not recovered, but in maintenance or removed")
