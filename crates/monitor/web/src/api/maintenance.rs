@@ -23,12 +23,10 @@ use heartprobe_live::{
     maintenance::{Hosts, MOST_WINDOWS, Maintenance, MaintenanceWindow, SelectorDoubt},
     snapshot::Live,
 };
-use heartprobe_storage::disk::DISK_TIMEOUT;
 use heartprobe_time::calendar::zone_name;
 use humantime::format_rfc3339_seconds;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
-use tokio::time::timeout;
 
 pub use self::request::MaintenanceRequest;
 use self::{
@@ -320,9 +318,7 @@ fn check_selector(hosts: &str, fleet: &Fleet) -> Result<Option<String>, Problem>
 
 /// Waits until a change is on disk, and returns what the operator has to know if it is not.
 async fn save_warning(maintenance: &Maintenance) -> Option<String> {
-    let error = timeout(DISK_TIMEOUT, maintenance.save_error()).await;
-    let error =
-        error.unwrap_or_else(|_| Some("the disk of --storage.path does not answer".to_owned()))?;
+    let error = maintenance.save_error().await?;
     Some(format!("the change holds now, but a restart undoes it until it can be saved: {error}"))
 }
 
