@@ -92,6 +92,18 @@ fn report_tells_outages_from_maintenance_and_keeps_the_past() {
     assert_eq!(daemon.get("/api/v1/report?by=stie").unwrap().status, 400);
     assert_eq!(json(&daemon, "report?label=site%3Dfra")["incidents"], serde_json::json!([]));
 
+    // A name takes a shorter way through the history than a pattern does.
+    for name in [host(0, 1), host(1, 1), host(2, 1)] {
+        let until = report["until"].as_str().unwrap();
+        let [by_name, by_pattern] = ["%3D", "%3D~"].map(|operator| {
+            let query =
+                format!("since=2020-01-01T00:00:00Z&until={until}&label=target{operator}{name}");
+            json(&daemon, &format!("report?{query}"))
+        });
+        assert_eq!(by_name["target_count"], 1);
+        assert_eq!(by_name, by_pattern);
+    }
+
     // The group of the host is renamed while the monitor is stopped.
     daemon.configure(&config.replace("name: web", "name: www"));
     let daemon = daemon.restart(Signal::TERM);

@@ -74,6 +74,11 @@ impl ReportQuery {
         }
     }
 
+    /// Returns the name of the host, if it asks for one.
+    pub fn host(&self) -> Option<&str> {
+        self.label.as_ref()?.required_value("target")
+    }
+
     /// Returns whether it selects a target with today's labels.
     pub fn selects(&self, fleet: &Fleet, target: &Target) -> bool {
         let group = self.group.as_deref();

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use heartprobe_fleet::Fleet;
 use heartprobe_history::{Labels, TargetPeriod};
+use probe_common::index::TargetIndex;
 
 use super::query::ReportQuery;
 
@@ -62,10 +63,12 @@ impl<'a> Scopes<'a> {
     }
 
     /// Returns the scopes. Today's are among them, because past lists of hosts can have expired.
+    /// If the query asks for one host, `named` has the configured targets with that name.
     pub fn finish(
         mut self,
         fleet: &'a Fleet,
         query: &ReportQuery,
+        named: Option<&[TargetIndex]>,
     ) -> BTreeMap<Scope<'a>, ScopeCoverage> {
         // The sums have used part of the selector's work limit. A selector that exceeded it stays refused.
         if let Some(label) = query.label.as_ref().filter(|label| label.check().is_ok()) {
@@ -77,8 +80,9 @@ impl<'a> Scopes<'a> {
         let lacked_zones = past.iter().any(|(scope, coverage)| {
             scope[0].0 == "group" && coverage.has_selected && coverage.is_expected
         });
-        for (_, target) in fleet.iter() {
-            let is_selected = query.selects(fleet, target);
+        for (index, target) in fleet.iter() {
+            let is_selected =
+                named.is_none_or(|named| named.contains(&index)) && query.selects(fleet, target);
             // Neighbours usually share their labels.
             let traits = (fleet.class_of(target).group, target.labels, is_selected);
             if previous.replace(traits) != Some(traits) {

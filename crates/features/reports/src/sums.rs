@@ -66,12 +66,14 @@ struct Sums<'a> {
     zones: BTreeMap<Cow<'a, str>, Sum>,
     targets: TargetSums,
     scopes: Scopes<'a>,
+    /// If the query asks for one host: the configured targets with that name.
+    named: Option<Vec<TargetIndex>>,
 }
 
 impl<'a> Sums<'a> {
     /// Adds the periods of a cohort that the query selects.
     fn select(&mut self, cohort: Cohort<'a>, query: &ReportQuery, numbers: &TargetNumbers) {
-        let Cohort { targets, periods } = cohort;
+        let Cohort { mut targets, periods } = cohort;
         let in_group = |period: &&TargetPeriod<'_>| {
             query.group.as_deref().is_none_or(|group| period.labels.group() == group)
         };
@@ -82,6 +84,18 @@ impl<'a> Sums<'a> {
         let Some(selector) = query.label.as_ref().filter(|_| !periods.is_empty()) else {
             return self.add(&periods, targets, query, numbers);
         };
+        if let Some(named) = &self.named {
+            let listed = targets.len();
+            targets.retain(|&number| {
+                let index = TargetIndex(number);
+                named.contains(&index) || numbers.fleet().target(index).is_none()
+            });
+            if targets.len() < listed {
+                for period in &periods {
+                    self.scopes.add_period(period, false);
+                }
+            }
+        }
         // A selector can tell the targets apart by name or address. The key says which periods it selects.
         let mut parts: BTreeMap<Vec<bool>, Vec<u32>> = BTreeMap::new();
         for number in targets {
@@ -168,7 +182,7 @@ pub(super) fn make(
     let levels = settings.topology.clone();
     let is_needed = move |name: &str| is_named(name) || levels.iter().any(|level| level == name);
     let service = query.service.as_deref();
-    let mut scope = HistoryScope { service, ..HistoryScope::default() };
+    let mut scope = HistoryScope { host: query.host(), service, ..HistoryScope::default() };
     if service.is_none() {
         scope.blamed.extend(outages.iter().flat_map(|incident| costs::failed_services(incident)));
     }
@@ -177,13 +191,14 @@ pub(super) fn make(
     let mut sums = Sums {
         targets: TargetSums::new(query.row_limit()),
         scopes: Scopes::new(query, &settings.topology),
+        named: query.host().map(|name| history.numbers().fleet().named(name)),
         ..Sums::default()
     };
     for cohort in history.cohorts(&snapshot) {
         sums.select(cohort, query, history.numbers());
     }
-    let Sums { total, mut groups, zones, targets, scopes } = sums;
-    let scopes = scopes.finish(history.numbers().fleet(), query);
+    let Sums { total, mut groups, zones, targets, scopes, named } = sums;
+    let scopes = scopes.finish(history.numbers().fleet(), query, named.as_deref());
     let outages = costs::rank(outages, &targets.down(), &history);
     let in_group = count_by(&outages, "group");
     let in_zone = count_by(&outages, query.by.as_deref().unwrap_or_default());

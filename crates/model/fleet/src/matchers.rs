@@ -101,6 +101,16 @@ impl LabelMatchers {
         self.conditions.iter().any(|condition| *condition.name == *name)
     }
 
+    /// Returns the text that a label must equal, if a condition says so.
+    pub fn required_value(&self, name: &str) -> Option<&str> {
+        self.conditions.iter().find_map(|condition| match &condition.value {
+            MatchedValue::Text(text) if condition.name == name && !condition.is_negated => {
+                Some(&**text)
+            }
+            _ => None,
+        })
+    }
+
     /// Returns whether all conditions hold for a host with this address and these labels. A label that does not exist is empty.
     ///
     /// The work of all calls together is limited, and beyond the limit no host matches. Call [`Self::check`] after the last host.

@@ -22,11 +22,12 @@
 pub(super) mod costs;
 mod departures;
 pub(super) mod outages;
+mod scope;
 mod service;
 mod timelines;
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, HashMap},
     io,
     ops::Range,
     path::Path,
@@ -45,6 +46,7 @@ use heartprobe_verdicts::{
 };
 use probe_common::index::TargetIndex;
 
+pub use self::scope::HistoryScope;
 use self::{
     departures::{Departure, LINGER},
     service::ServiceHistory,
@@ -75,15 +77,6 @@ pub struct PastCause {
     pub facts: CauseFacts,
 }
 
-/// Which services a reader of the history needs.
-#[derive(Debug, Default)]
-pub struct HistoryScope<'a> {
-    /// If it is set, only the hosts that had this service count, each with the service's states.
-    pub service: Option<&'a str>,
-    /// The services whose incidents are [charged](FleetHistory::downtime) with downtime of hosts.
-    pub blamed: BTreeSet<&'a str>,
-}
-
 /// The states of every target that was configured during a window of time.
 #[derive(Debug)]
 pub struct FleetHistory {
@@ -102,6 +95,8 @@ pub struct FleetHistory {
     service: Option<ServiceHistory>,
     /// The timelines of the services of [`HistoryScope::blamed`].
     blamed: HashMap<Box<str>, Timelines>,
+    /// If it is set, only the events of the targets with these names are read.
+    hosts: Option<Arc<[Box<str>]>>,
     causes: Vec<PastCause>,
     /// By the words and the failed checks, which together are the whole cause.
     cause_numbers: HashMap<(Box<str>, Vec<FailedCheck>), u32>,
@@ -146,6 +141,24 @@ impl FleetHistory {
         scope: &HistoryScope<'_>,
         is_needed: impl Fn(&str) -> bool + Send + Sync + 'static,
     ) -> io::Result<Self> {
+        let labels = LabelFilter(Arc::new(is_needed));
+        let history = Self::read_scope(folder, snapshot, window, now, scope, labels.clone())?;
+        if !history.needs_other_hosts() {
+            return Ok(history);
+        }
+        drop(history);
+        let all_hosts = HistoryScope { host: None, ..scope.clone() };
+        Self::read_scope(folder, snapshot, window, now, &all_hosts, labels)
+    }
+
+    fn read_scope(
+        folder: &Path,
+        snapshot: &Snapshot<'_>,
+        window: &Range<u64>,
+        now: u64,
+        scope: &HistoryScope<'_>,
+        labels: LabelFilter,
+    ) -> io::Result<Self> {
         let board = &snapshot.live.extensions.board::<crate::HistoryBoard>();
         let has_begun = board.has_begun.load(Relaxed);
         let files = dated_files(folder)?;
@@ -167,6 +180,7 @@ impl FleetHistory {
             timelines: Timelines::default(),
             service: scope.service.map(|name| ServiceHistory::new(name, &whole, snapshot)),
             blamed: scope.blamed.iter().map(|&name| (name.into(), Timelines::default())).collect(),
+            hosts: scope.host_names(&whole.fleet),
             causes: vec![PastCause {
                 words: departures::CAUSE.into(),
                 facts: CauseFacts::of_text(departures::CAUSE),
@@ -176,7 +190,7 @@ impl FleetHistory {
             resting: HashMap::new(),
             cause_numbers: HashMap::new(),
             planned: Vec::new(),
-            spans: SpanIndex::new(LabelFilter(Box::new(is_needed))),
+            spans: SpanIndex::new(labels),
             members: board.membership.load_full(),
             damage: Vec::new(),
             whole,
@@ -295,7 +309,8 @@ impl FleetHistory {
     }
 
     fn add(&mut self, event: PastEvent) {
-        if event.is_maintenance() {
+        let is_other = self.hosts.as_ref().is_some_and(|hosts| !hosts.contains(&event.target));
+        if is_other || event.is_maintenance() {
             return;
         }
         let is_cut_off = event.to == Some(State::Unknown) && event.facts.kind.is_cut_off();

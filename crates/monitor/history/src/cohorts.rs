@@ -70,7 +70,8 @@ impl<'a> Labels<'a> {
 }
 
 /// Says by its name whether a label of a past period is kept.
-pub(super) struct LabelFilter(pub Box<dyn Fn(&str) -> bool + Send + Sync>);
+#[derive(Clone)]
+pub(super) struct LabelFilter(pub Arc<dyn Fn(&str) -> bool + Send + Sync>);
 
 impl fmt::Debug for LabelFilter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -335,7 +336,7 @@ mod tests {
 
     #[test]
     fn unneeded_labels_take_no_memory_but_still_separate_periods() {
-        let mut index = SpanIndex::new(LabelFilter(Box::new(|name| name == "site")));
+        let mut index = SpanIndex::new(LabelFilter(Arc::new(|name| name == "site")));
         let mut numbers = TargetNumbers::new(Arc::default());
         for host in 0..100 {
             index.add(span(0..10, host, host), &mut numbers);

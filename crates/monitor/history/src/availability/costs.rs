@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use heartprobe_time::time_set::TimeSet;
-use heartprobe_verdicts::{availability::StateTimeline, cause::CauseKind, verdict::State};
+use heartprobe_verdicts::{availability::StateTimeline, verdict::State};
 
 use super::FleetHistory;
 
@@ -62,8 +62,6 @@ impl FleetHistory {
 
     /// Returns whether a host was down for its services, which does not lead up to its own death.
     fn is_earlier_fault(&self, cause: u32) -> bool {
-        use CauseKind::{FailureReported, ServiceSilent, ServicesDead};
-        let kind = self.cause(cause).facts.kind;
-        self.service.is_none() && matches!(kind, ServiceSilent | ServicesDead | FailureReported)
+        self.service.is_none() && self.cause(cause).facts.kind.is_of_services()
     }
 }

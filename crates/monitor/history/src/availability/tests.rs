@@ -178,9 +178,26 @@ fn report(live: &Live, folder: &Path, window: Range<usize>, seconds: usize) -> C
     let [since, until, now] =
         [window.start, window.end, seconds].map(|second| START + 1_000 * second as u64);
     let snapshot = live.snapshot();
+    let read = |host: Option<&str>| {
+        let scope = HistoryScope { host, ..HistoryScope::default() };
+        let window = since..until;
+        let history =
+            FleetHistory::read_with_labels(folder, &snapshot, &window, now, &scope, |_| true);
+        count(&history.unwrap(), &snapshot)
+    };
+    let all = read(None);
+    for host in (0..HOSTS).map(|host| host.to_string()) {
+        let [mut alone, mut expected] = [read(Some(&host)), all.clone()];
+        alone.retain(|(name, _), _| *name == host);
+        expected.retain(|(name, _), _| *name == host);
+        assert_eq!(alone, expected, "the report of one host differs");
+    }
+    all
+}
+
+fn count(history: &FleetHistory, snapshot: &Snapshot<'_>) -> Counts {
     let mut counts = Counts::new();
-    let history = FleetHistory::read(folder, &snapshot, &(since..until), now).unwrap();
-    for Cohort { targets, periods } in history.cohorts(&snapshot) {
+    for Cohort { targets, periods } in history.cohorts(snapshot) {
         for TargetPeriod { labels, availability: of } in periods {
             assert_eq!(of.unknown, 0);
             for &number in &targets {
@@ -269,6 +286,24 @@ fn hosts_without_events_are_counted_together_and_their_names_are_not_read() {
     let history = FleetHistory::read(&folder, &snapshot, &(START..now), now).unwrap();
     let cohorts: Vec<_> = history.cohorts(&snapshot).map(|cohort| cohort.targets).collect();
     assert_eq!(cohorts, [vec![1], vec![0, 2, 3]]);
+}
+
+#[test]
+fn report_of_one_host_reads_others_only_behind_a_parent_in_maintenance() {
+    let broken = Truth::default().after((0, 0));
+    for (last, hosts_with_events) in [(broken, 1), (broken.after((4, 0)), HOSTS)] {
+        let storage = tempfile::tempdir().unwrap();
+        let folder = storage.path().join("events");
+        let live = record(&[Truth::default(), last], &folder);
+        let scope = HistoryScope { host: Some("1"), ..HistoryScope::default() };
+        let now = START + 2_000;
+        let snapshot = live.snapshot();
+        let history =
+            FleetHistory::read_with_labels(&folder, &snapshot, &(START..now), now, &scope, |_| {
+                true
+            });
+        assert_eq!(history.unwrap().timelines.numbers().len(), hosts_with_events);
+    }
 }
 
 /// Returns what a report from this second on says about damage.

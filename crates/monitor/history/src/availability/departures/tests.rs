@@ -12,7 +12,7 @@ use heartprobe_verdicts::{availability::Availability, cause::Cause, verdict::Sta
 
 use super::*;
 use crate::{
-    HistoryBoard,
+    HistoryBoard, HistoryScope,
     record::{PastEvent, Record},
     roster::{self, Listing},
 };
@@ -83,6 +83,17 @@ fn downtime(hosts: &[&str], minutes: Range<u64>) -> [u64; 2] {
     for period in history.cohorts(&snapshot).flat_map(|cohort| cohort.periods) {
         sum += period.availability;
     }
+    let alone = (0..hosts.len()).map(|host| {
+        let name = host.to_string();
+        let scope = HistoryScope { host: Some(&name), ..HistoryScope::default() };
+        let history =
+            FleetHistory::read_with_labels(&folder, &snapshot, &window, now, &scope, |_| true);
+        let history = history.unwrap();
+        let is_wanted = |&number: &u32| *history.numbers().id(number).target == name;
+        let own = history.cohorts(&snapshot).filter(|cohort| cohort.targets.iter().any(is_wanted));
+        own.flat_map(|cohort| cohort.periods).map(|period| period.availability.down).sum::<u64>()
+    });
+    assert_eq!(alone.sum::<u64>(), sum.down, "the reports of single hosts differ");
     [sum.outages, (sum.down + MINUTE / 2) / MINUTE]
 }
 
