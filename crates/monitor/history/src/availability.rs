@@ -62,6 +62,7 @@ use super::{
     names::TargetNumbers,
     record::{PastEvent, Record},
     roster::{self, Listing, Membership, PlannedWork},
+    skim::Skimmed,
     splice::{Entry, Splice},
 };
 
@@ -201,8 +202,10 @@ impl FleetHistory {
         let files = &files[files.iter().take_while(|file| file.time.end < since).count()..];
         let mut copies = copies::best(folder)?;
         copies.retain(|(time, _)| time.end > since);
+        // The splice enters and leaves copies by the events of all hosts.
+        let hosts = if copies.is_empty() { history.hosts.clone() } else { None };
         let mut splice = Splice::new(copies);
-        history.read_events(files, window, &mut splice)?;
+        history.read_events(files, window, hosts.as_deref(), &mut splice)?;
         let known_until = last.file.known_until()? + last.skew;
         history.epochs.set_skew(known_until, skew);
         // Until this run has recorded its start, the history ends with the last run.
@@ -232,6 +235,7 @@ impl FleetHistory {
         &mut self,
         files: &[DatedFile],
         window: &Range<u64>,
+        hosts: Option<&[Box<str>]>,
         splice: &mut Splice<Arc<CopyFile>>,
     ) -> io::Result<()> {
         let mut is_first = true;
@@ -242,12 +246,15 @@ impl FleetHistory {
         let mut skew_before = files[0].skew;
         for &DatedFile { ref file, ref time, skew } in files {
             self.epochs.set_skew(file.begun, skew);
-            let damage = file.visit_for(window, |record| {
+            let damage = file.visit_for(window, hosts, |record| {
                 let written = written.take();
                 let skew_before = std::mem::replace(&mut skew_before, skew);
                 let is_first = std::mem::take(&mut is_first);
+                if is_first && !matches!(record, Skimmed::Record(Record::Start { .. })) {
+                    splice.push_gap(0..files[0].file.begun);
+                }
                 match record {
-                    Record::Start { at, known_until } => {
+                    Skimmed::Record(Record::Start { at, known_until }) => {
                         // If the file before ended much earlier, the files in between were deleted or set aside.
                         let written = written.filter(|&written| written + STALE < known_until);
                         let start =
@@ -261,10 +268,7 @@ impl FleetHistory {
                             splice.push_gap(start..at + skew);
                         }
                     }
-                    Record::Event(mut event) => {
-                        if is_first {
-                            splice.push_gap(0..files[0].file.begun);
-                        }
+                    Skimmed::Record(Record::Event(mut event)) => {
                         // A new file restates the states as if they had followed `pending`.
                         if event.id == 0 && !follows_gap {
                             event.from = event.from.map(|_| State::Up);
@@ -272,6 +276,7 @@ impl FleetHistory {
                         event.time += skew;
                         splice.push_event(event);
                     }
+                    Skimmed::Other(_) | Skimmed::Damaged => {}
                 }
                 if taken.is_ok() {
                     taken = self.take(splice);

@@ -18,7 +18,10 @@ use heartprobe_os::{
 };
 use heartprobe_storage::{damage::Damage, faults};
 
-use super::record::{Record, decode, visit};
+use super::{
+    record::{Record, decode},
+    skim::{self, Skimmed},
+};
 
 /// The extension of event files. The stem is the file's start in [steady time](super::clock).
 const EXTENSION: &str = "events";
@@ -120,41 +123,53 @@ impl HistoryFile {
     ///
     /// # Errors
     /// If it cannot be read.
-    pub fn visit(&self, take: impl FnMut(Record)) -> io::Result<Option<Damage>> {
-        self.visit_for(&(0..u64::MAX), take)
+    pub fn visit(&self, mut take: impl FnMut(Record)) -> io::Result<Option<Damage>> {
+        self.visit_for(&(0..u64::MAX), None, |entry| {
+            if let Skimmed::Record(record) = entry {
+                take(record);
+            }
+        })
+    }
+
+    fn read(&self) -> io::Result<Vec<u8>> {
+        match fs::read(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            bytes => bytes,
+        }
     }
 
     /// Works like [`Self::visit`], but reports only damage that affects `window`, ms since the Unix
     /// epoch. Damage lasts from the record before it until the next start, which restates all states.
+    /// With `hosts`, most events of other targets come only with their time.
     ///
     /// # Errors
     /// If it cannot be read.
-    pub fn visit_for(
+    pub(super) fn visit_for(
         &self,
         window: &Range<u64>,
-        mut take: impl FnMut(Record),
+        hosts: Option<&[Box<str>]>,
+        mut take: impl FnMut(Skimmed),
     ) -> io::Result<Option<Damage>> {
-        let mut bytes = match fs::read(&self.path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            bytes => bytes?,
-        };
+        let mut bytes = self.read()?;
         let is_cut_off = self.is_closed && bytes.last().is_some_and(|&byte| byte != 0);
         // Whether a record since the last start is lost, and whether earlier losses affect the window.
         let mut latest = 0;
         let mut has_lost = false;
         let mut is_damaged = false;
-        visit(&mut bytes, |record| {
-            match &record {
-                None => has_lost |= latest < window.end,
-                Some(Record::Event(event)) => latest = event.time.max(latest),
-                Some(Record::Start { at, .. }) => {
+        skim::visit(&mut bytes, hosts, |entry| {
+            match &entry {
+                Skimmed::Damaged => {
+                    has_lost |= latest < window.end;
+                    return;
+                }
+                Skimmed::Other(time) => latest = latest.max(*time),
+                Skimmed::Record(Record::Event(event)) => latest = event.time.max(latest),
+                Skimmed::Record(Record::Start { at, .. }) => {
                     is_damaged |= std::mem::take(&mut has_lost) && *at > window.start;
                     latest = *at;
                 }
             }
-            if let Some(record) = record {
-                take(record);
-            }
+            take(entry);
         });
         is_damaged |= has_lost || is_cut_off && latest < window.end;
         Ok(is_damaged.then(|| Damage::found(self.path.clone(), "events and outages")))

@@ -32,6 +32,7 @@ mod recorder;
 mod restatements;
 mod roster;
 mod search;
+mod skim;
 mod splice;
 
 use std::{
