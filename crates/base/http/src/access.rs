@@ -153,7 +153,7 @@ pub(super) async fn guard(
     let authorization = request.headers().get(header::AUTHORIZATION).cloned();
     let admission = if client.is_outdated() {
         Err(outdated())
-    } else if is_change && is_of_other_site(request.headers()) {
+    } else if is_change && is_of_other_site(request.headers(), !access.users.is_empty()) {
         let detail = "the page of another site cannot change something".to_owned();
         Err(Problem(StatusCode::FORBIDDEN, detail).into_response())
     } else {
@@ -189,15 +189,17 @@ fn outdated() -> Response {
 ///
 /// Over plain HTTP browsers send only `Origin`, and nginx replaces `Host`. So the web UI repeats its
 /// origin in a header, which a browser sends to another site only after a CORS preflight. This
-/// server agrees to none.
-fn is_of_other_site(headers: &HeaderMap) -> bool {
+/// server agrees to none. A page whose name was rebound to the proxy's address needs no preflight.
+/// Only the password stops that page, so the header counts only if there are users.
+fn is_of_other_site(headers: &HeaderMap, has_users: bool) -> bool {
     let get = |name| Some(headers.get(name)?.to_str().unwrap_or_default());
     if let Some(site) = get("sec-fetch-site") {
         return !["same-origin", "none"].contains(&site);
     }
     get("origin").is_some_and(|origin| {
         let host = origin.split_once("://").map(|(_, host)| host);
-        host != get("host") && Some(origin) != get("heartprobe-origin")
+        let is_web_ui = has_users && Some(origin) == get("heartprobe-origin");
+        host != get("host") && !is_web_ui
     })
 }
 
@@ -365,7 +367,7 @@ mod tests {
                 let name = header::HeaderName::from_static(name);
                 (name, HeaderValue::from_str(value).unwrap())
             });
-            is_of_other_site(&headers.collect())
+            is_of_other_site(&headers.collect(), true)
         };
         let host = ("host", "hp:9862");
         assert!(!is_other(&[host]), "no browser");
