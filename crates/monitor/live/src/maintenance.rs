@@ -27,7 +27,7 @@ use tokio::sync::watch;
 pub use self::{
     hosts::{Hosts, HostsError, SelectorDoubt},
     list::HostList,
-    outage::SilencedOutage,
+    outage::{Presence, SilencedOutage},
     window::{LAST_SECOND, MaintenanceWindow, Plan, Repeat, with_author},
 };
 
@@ -305,6 +305,7 @@ fn merge(
         Some(known) if known.ended => return false,
         Some(known) if window.ended => *known = Arc::new(window),
         Some(known) => {
+            let were_silent = window.list.as_ref().is_some_and(|list| list.were_silent);
             let shorter = window.list.and_then(|list| known.keeping(|key| list.contains(key), now));
             // The first copy may have come through a monitor that drops newer fields.
             let gains_author = known.author.is_none() && window.author.is_some();
@@ -318,6 +319,9 @@ fn merge(
                 let known = Arc::make_mut(known);
                 known.author = window.author;
                 known.outage = window.outage;
+                if let Some(list) = &mut known.list {
+                    list.were_silent = were_silent;
+                }
             }
         }
         None if now < window.until => {

@@ -15,7 +15,7 @@ use probe_common::index::{RowIndex, ServiceIndex, TargetIndex};
 
 use super::{
     events::{Events, Subject},
-    maintenance::{MaintenanceWindow, TargetsInMaintenance, window_of_host},
+    maintenance::{MaintenanceWindow, Presence, TargetsInMaintenance, window_of_host},
     readings::{ServiceReading, TargetReading, cause_with_service},
     shared_fleet::JudgedFleet,
     snapshot::{Live, Snapshot},
@@ -224,12 +224,14 @@ impl Overview<'_> {
         named.find(|window| window.lists(self.fleet.key_of(target))).cloned()
     }
 
-    /// Returns whether the host with this key is monitored and lives, if only as a zombie.
-    pub fn is_alive(&self, key: u64) -> bool {
-        self.fleet.find_key(key).is_some_and(|host| {
-            let state = self.verdict(host).state();
-            state.is_up() || state == State::Zombie
-        })
+    /// Returns what has become of the host with this key. A key does not tell its group, so no
+    /// host counts as removed while any list is unread.
+    pub fn presence(&self, key: u64) -> Presence {
+        match self.fleet.find_written_key(key).map(|host| self.verdict(host).state()) {
+            Some(state) if state.is_up() || state == State::Zombie => Presence::Alive,
+            None if self.fleet.unread.is_empty() => Presence::Removed,
+            _ => Presence::Silent,
+        }
     }
 
     /// Returns the targets that are in maintenance until they are up, in no order.

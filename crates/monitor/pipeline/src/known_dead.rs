@@ -1,5 +1,8 @@
 //! Ends the maintenance of each known dead host when that host is up.
 //!
+//! A host that was silent also leaves when it has answered for `resolve_after`, because a service
+//! that does not start is a new fault.
+//!
 //! A known dead host stays marked when it is removed from the inventory, in case it returns.
 //!
 //! The mark does not apply in another group. If the host comes up there, the mark is cleared,
@@ -17,7 +20,11 @@ use std::{
 
 use heartprobe_feature::worker::Worker;
 use heartprobe_fleet::Group;
-use heartprobe_live::{maintenance::MaintenanceWindow, overview::Overview, snapshot::Live};
+use heartprobe_live::{
+    maintenance::{MaintenanceWindow, Presence},
+    overview::Overview,
+    snapshot::Live,
+};
 use heartprobe_os::{clock, supervisor, threads};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
@@ -48,6 +55,8 @@ pub fn start(live: Arc<Live>) -> io::Result<Worker> {
 struct KnownDead {
     /// When this monitor first saw each window, by its id.
     seen: HashMap<String, Moment>,
+    /// Since when the hosts that were silent have answered, by their keys.
+    answering: HashMap<u64, Moment>,
 }
 
 impl KnownDead {
@@ -57,23 +66,32 @@ impl KnownDead {
         let ids = windows.iter().filter(|window| window.is_until_up());
         let ids = ids.map(|window| (window.id.clone(), *self.seen.get(&window.id).unwrap_or(&now)));
         self.seen = ids.collect();
+        let answered_before = std::mem::take(&mut self.answering);
         if self.seen.is_empty() {
             return live.maintenance.set_worsened(Vec::new());
         }
         let overview = live.overview();
         let fleet = &overview.fleet;
         let paging = live.incidents.paging.load();
+        let resolve_after = live.incidents.settings.load().resolve_after;
         let groups = LazyCell::new(|| working_groups(&overview));
         let mut up = HashMap::<&str, HashSet<u64>>::new();
         let mut parked = BTreeMap::<_, Vec<_>>::new();
         for window in windows.iter().filter(|window| window.is_until_up()) {
+            let were_silent = window.list.as_ref().is_some_and(|list| list.were_silent);
             for &key in window.list.iter().flat_map(|list| &list.keys) {
+                let mut is_back = false;
+                if were_silent && overview.presence(key) == Presence::Alive {
+                    let since = answered_before.get(&key).copied().unwrap_or(now);
+                    self.answering.insert(key, since);
+                    is_back = now >= since + resolve_after;
+                }
                 // The old key of a host that has moved would hide an outage after it moves back.
                 let host =
                     fleet.find_written_key(key).or_else(|| fleet.find_key(paging.moved_to(key)?));
                 if host.map_or_else(
                     || groups.contains(&key),
-                    |host| self.is_up(&overview, host, window, now),
+                    |host| self.may_leave(&overview, host, window, is_back, now),
                 ) {
                     up.entry(&window.id).or_default().insert(key);
                 } else if let Some((host, service)) = host.zip(window.service()) {
@@ -92,12 +110,13 @@ impl KnownDead {
         }
     }
 
-    /// Returns whether all that a window excuses on a host is up.
-    fn is_up(
+    /// Returns whether all that a window excuses on a host is up, or the host `is_back`.
+    fn may_leave(
         &self,
         overview: &Overview<'_>,
         host: TargetIndex,
         window: &MaintenanceWindow,
+        is_back: bool,
         now: Moment,
     ) -> bool {
         let fleet = &overview.fleet;
@@ -109,10 +128,12 @@ impl KnownDead {
                 let verdict = overview.service_verdict(service);
                 (verdict.state().is_up(), verdict)
             }
-            None => (overview.is_wholly_up(host), overview.verdict(host)),
+            None => (is_back || overview.is_wholly_up(host), overview.verdict(host)),
         };
-        let Some(class) = fleet.target(host).filter(|_| is_up).map(|target| fleet.class_of(target))
-        else {
+        if !is_up {
+            return false;
+        }
+        let Some(class) = fleet.target(host).map(|target| fleet.class_of(target)) else {
             return false;
         };
         // A verdict from before the window may only lag behind that of the monitor that added it.
@@ -149,6 +170,7 @@ fn working_groups(overview: &Overview<'_>) -> HashSet<u64> {
 mod tests {
     use std::time::SystemTime;
 
+    use heartprobe_fleet::UnreadList;
     use heartprobe_live::{
         maintenance::{HostList, SilencedOutage},
         testing::sample,
@@ -166,6 +188,7 @@ mod tests {
         let live = sample().live;
         let fleet = live.whole_fleet();
         let list = HostList {
+            were_silent: false,
             service: None,
             hosts: "all".into(),
             keys: fleet.iter().map(|(_, host)| fleet.key_of(host)).collect(),
@@ -215,7 +238,7 @@ mod tests {
         set(&[0, 1, 3, 4], State::Dead);
         let plain = live.maintenance.current()[0].clone();
         let lists = [plain.list.as_deref().unwrap()];
-        let outage = SilencedOutage::new(&lists, [].into(), &|_| false);
+        let outage = SilencedOutage::new(&lists, [].into(), &|_| Presence::Silent);
         let author = Some("ann".to_owned());
         live.maintenance.add(MaintenanceWindow {
             author,
@@ -231,6 +254,38 @@ mod tests {
         assert_eq!([0, 1_000].map(&mut listed_after), [4, 4], "most hosts are still dead");
         set(&[1], State::Zombie);
         assert_eq!([2_000, 2_299, 2_300].map(&mut listed_after), [4, 4, 0]);
+    }
+
+    #[test]
+    fn host_that_was_silent_leaves_when_it_has_answered_for_resolve_after() {
+        for (were_silent, at_last) in [(true, false), (false, true)] {
+            let (live, now) = all_known_dead();
+            let mut window = (*live.maintenance.current()[0]).clone();
+            window.author = Some("ann".to_owned());
+            window.list.as_mut().unwrap().were_silent = were_silent;
+            live.maintenance.add(window);
+            let mut known_dead = KnownDead::default();
+            let is_listed = |(seconds, state)| {
+                let verdict = Verdict::new(state, &Cause::PortClosed, now);
+                live.published.verdicts.set(TargetIndex(4), verdict);
+                known_dead.release(&live, now + seconds * SECOND);
+                listed(&live).contains(&4)
+            };
+            let [zombie, dead] = [State::Zombie, State::Dead];
+            let steps = [(0, zombie), (200, dead), (400, zombie), (699, zombie), (700, zombie)];
+            assert_eq!(steps.map(is_listed), [true, true, true, true, at_last]);
+        }
+    }
+
+    #[test]
+    fn missing_host_counts_as_removed_unless_a_list_is_unread() {
+        let live = sample().live;
+        assert_eq!(live.overview().presence(7), Presence::Removed);
+        let mut fleet = (*live.whole_fleet()).clone();
+        let list = UnreadList { group: "web".into(), source: "web.json".into(), is_loading: true };
+        fleet.unread = [list].into();
+        live.fleet.store(fleet.into());
+        assert_eq!(live.overview().presence(7), Presence::Silent);
     }
 
     #[test]

@@ -139,6 +139,7 @@ fn hosts_in_a_window_count_only_in_their_own_graphs() {
     for (in_window, expected) in [(3, Some([20, 20, 0])), (10, None)] {
         let mut site = Site::new(10);
         let list = HostList {
+            were_silent: false,
             hosts: "some".into(),
             keys: (0..in_window).map(|host| id(host).key()).collect(),
             until_up: false,

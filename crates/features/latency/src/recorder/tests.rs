@@ -134,6 +134,7 @@ impl Trial {
 
     fn window(mut self, name: &str) -> Self {
         let list = HostList {
+            were_silent: false,
             hosts: name.into(),
             keys: std::iter::once(id(name).key()).collect(),
             until_up: false,

@@ -105,6 +105,7 @@ fn author_survives_peers_that_drop_it() {
 #[test]
 fn long_list_fits_into_messages_and_shrinks_everywhere() {
     let list = HostList {
+        were_silent: false,
         service: None,
         hosts: "\"".repeat(1_000),
         keys: (0..30_000).map(|number| u64::MAX - number).collect(),

@@ -98,6 +98,7 @@ impl Truth {
             list: self.is_until_up.then(|| {
                 let id = TargetId { group: "web".into(), target: number.to_string().into() };
                 Box::new(HostList {
+                    were_silent: false,
                     service: None,
                     hosts: number.to_string(),
                     keys: vec![id.key()],

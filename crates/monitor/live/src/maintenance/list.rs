@@ -31,6 +31,9 @@ pub struct HostList {
     /// Set if the targets answered, and only this service was down on them. Nothing else is excused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<String>,
+    /// Set if the targets did not answer. Each also leaves when it has answered for `resolve_after`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub were_silent: bool,
 }
 
 impl HostList {
@@ -66,6 +69,7 @@ impl HostList {
             keys,
             until_up: self.until_up,
             service: self.service.clone(),
+            were_silent: self.were_silent,
         }
     }
 

@@ -222,6 +222,7 @@ fn new_decision_beats_one_of_a_clock_that_is_ahead() {
 /// Returns the list of the hosts with these numbers, which lasts until each is up.
 fn known_dead(id: &str, hosts: &[u32]) -> MaintenanceWindow {
     let list = HostList {
+        were_silent: false,
         service: None,
         hosts: "web/web-1".into(),
         keys: hosts.iter().copied().map(key).collect(),

@@ -27,6 +27,7 @@ fn with_windows(parents: &str) -> Live {
     fleet.classes = HOSTS.map(class).into();
     live.fleet.store(fleet.into());
     let list = HostList {
+        were_silent: false,
         hosts: parents.into(),
         keys: parents.chars().map(|name| id(name).key()).collect(),
         until_up: false,

@@ -34,7 +34,7 @@ impl Silences {
                 continue;
             };
             let lists: Vec<_> = parts.iter().filter_map(|part| part.list.as_deref()).collect();
-            if !outage.has_recovered(&lists, &|key| overview.is_alive(key)) {
+            if !outage.has_recovered(&lists, &|key| overview.presence(key)) {
                 continue;
             }
             let since = before.get(id).copied().unwrap_or(now);

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::SystemTime};
 
 use heartprobe_fleet::{Fleet, Group, TargetSearch, TargetSet};
 use heartprobe_live::{
-    maintenance::{HostList, Hosts, MaintenanceWindow, SilencedOutage},
+    maintenance::{HostList, Hosts, MaintenanceWindow, Presence, SilencedOutage},
     overview::Overview,
     snapshot::Live,
 };
@@ -54,22 +54,23 @@ pub(super) fn windows(
             )
         })
     };
-    let mut lists = BTreeMap::from([(None, absent)]);
+    let mut lists = BTreeMap::from([((None, request.until_up), absent)]);
     for index in wanted {
         let key = fleet.target(index).map(|target| fleet.key_of(target));
         let services = if request.until_up { down_services(&overview, index) } else { Vec::new() };
         let whole = services.is_empty().then_some(None);
+        let is_silent =
+            request.until_up && key.is_some_and(|key| overview.presence(key) != Presence::Alive);
         for service in services.into_iter().map(Some).chain(whole) {
-            lists.entry(service).or_default().extend(key);
+            lists.entry((service, is_silent)).or_default().extend(key);
         }
     }
     let id = new_id()?;
     let until = until.map(|lasts| now + lasts);
-    let parts =
-        lists.into_iter().flat_map(|(service, keys)| {
-            HostList { hosts: hosts.clone(), keys, until_up: request.until_up, service }
-                .into_windows(&id, &request.reason, now, until)
-        });
+    let parts = lists.into_iter().flat_map(|((service, were_silent), keys)| {
+        HostList { hosts: hosts.clone(), keys, until_up: request.until_up, service, were_silent }
+            .into_windows(&id, &request.reason, now, until)
+    });
     let parts = parts
         .enumerate()
         .map(|(number, part)| MaintenanceWindow { id: format!("{id}@{number}"), ..part });
@@ -91,7 +92,7 @@ fn outage_of(id: &str, parts: &[MaintenanceWindow], overview: &Overview<'_>) -> 
     let services = incidents.find(id).into_iter();
     let services = services.flat_map(|one| one.services.iter().chain(&one.headline.service));
     let lists: Vec<_> = parts.iter().filter_map(|part| part.list.as_deref()).collect();
-    SilencedOutage::new(&lists, services.cloned().collect(), &|key| overview.is_alive(key))
+    SilencedOutage::new(&lists, services.cloned().collect(), &|key| overview.presence(key))
 }
 
 /// Returns the services that are not up, if their host answers.
