@@ -97,9 +97,13 @@ impl<'net> Site<'net> {
 
     /// Runs a command line in Ann's shell, through nginx, and returns what it prints.
     fn run(&self, line: &str) -> String {
+        self.run_as_given(&format!("{line} --url http://{PROXY}/hp"))
+    }
+
+    /// Works like [`Self::run`], but adds only Ann's password, as the web UI tells her to.
+    fn run_as_given(&self, line: &str) -> String {
         let arguments = line.strip_prefix("heartprobe ").unwrap();
-        let script =
-            format!("\"$0\" {arguments} --http.config.file ann.yml --url http://{PROXY}/hp");
+        let script = format!("\"$0\" {arguments} --http.config.file ann.yml");
         let mut shell = Command::new("sh");
         shell.args(["-c", &script]).arg(heartprobe().get_program()).current_dir(self.files.path());
         let output = self.net.monitor.enter(|| shell.output()).unwrap();

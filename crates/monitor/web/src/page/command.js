@@ -6,17 +6,17 @@ import { element } from './text.js';
 const DEFAULT_PORT = '9862';
 
 /**
- * Returns a command with a button that copies it.
+ * Returns a command with a button that copies it, or a note if it would not be safe to paste.
  * @param {string[]} words The arguments of `heartprobe`.
  * @param {boolean} needsRoot With users, a password counts and the account does not.
  * @returns {HTMLElement}
  */
 export function commandToCopy(words, needsRoot) {
-    const root = new URL(document.baseURI);
-    // By default only local accounts may set maintenance, so a remote address or a proxy would be refused.
-    const isLocal = ['127.0.0.1', 'localhost', '[::1]'].includes(root.hostname) && root.pathname === '/';
-    const url = isLocal && root.port !== DEFAULT_PORT ? ['--url', root.origin] : [];
-    const code = element('code', {}, [...(needsRoot ? ['sudo'] : []), 'heartprobe', ...words, ...url].map(quoted).join(' '));
+    // A link can supply these words, and a terminal obeys control characters even between quotes.
+    if (words.some((word) => /\p{Cc}/u.test(word))) {
+        return element('p', { className: 'failure' }, 'There is no command to copy, because it would contain control characters.');
+    }
+    const code = element('code', {}, [...(needsRoot ? ['sudo'] : []), 'heartprobe', ...words, ...urlWords(needsRoot)].map(quoted).join(' '));
     const button = element('button', { type: 'button' }, 'Copy');
     button.addEventListener('click', () => {
         getSelection()?.selectAllChildren(code);
@@ -24,6 +24,21 @@ export function commandToCopy(words, needsRoot) {
         button.textContent = document.execCommand('copy') ? 'Copied' : 'Press Ctrl+C';
     });
     return element('p', { className: 'command' }, code, ' ', button);
+}
+
+/**
+ * Returns the arguments that lead a command to this monitor.
+ * @param {boolean} needsRoot
+ * @returns {string[]}
+ */
+function urlWords(needsRoot) {
+    const { origin, protocol, hostname, port, pathname } = new URL('.', document.baseURI);
+    if (!needsRoot) {
+        return ['--url', origin + pathname.slice(0, -1)];
+    }
+    // Only local accounts may set maintenance, so a remote address or a proxy would be refused.
+    const isLocal = ['127.0.0.1', 'localhost', '[::1]'].includes(hostname) && pathname === '/';
+    return isLocal && (protocol !== 'http:' || port !== DEFAULT_PORT) ? ['--url', origin] : [];
 }
 
 /**

@@ -123,7 +123,7 @@ class ChangeDialog {
     /** Replaces the button by the command, which follows what is typed. */
     offerCommand() {
         const { user } = rights;
-        const lead = user === null ? ['On the monitor, run:'] : ['On the monitor, an operator can run this with their ', flag('--http.config.file'), ':'];
+        const lead = user === null ? ['On the monitor, run:'] : ['An operator can run this with their ', flag('--http.config.file'), ':'];
         const show = () => this.instead.replaceChildren(element('p', {}, ...lead), commandToCopy(this.change.command(this.values()), user === null), howToGetTheRight());
         this.submit.remove();
         this.form.addEventListener('input', show);
