@@ -3,6 +3,7 @@
 use std::{fmt, process::ExitCode};
 
 use heartprobe_jobs::api::{JobPage, JobReport, JobRun};
+use heartprobe_live::maintenance::with_author;
 use heartprobe_values::{
     duration::rounded,
     table::{Alignment, write_table},
@@ -48,13 +49,19 @@ fn list(page: &JobPage) -> (String, bool) {
         return ("no job is configured; see docs/reference/jobs.md\n".to_owned(), true);
     }
     let row = |job: &JobReport| {
+        let maintenance = match &job.maintenance_reason {
+            _ if !job.maintenance => String::new(),
+            Some(reason) => {
+                format!(
+                    ", in maintenance: {}",
+                    with_author(reason, job.maintenance_author.as_deref())
+                )
+            }
+            None => ", in maintenance".to_owned(),
+        };
         [
             job.id.clone(),
-            format!(
-                "{}{}",
-                job.state.name(),
-                if job.maintenance { ", in maintenance" } else { "" }
-            ),
+            format!("{}{maintenance}", job.state.name()),
             job.schedule.clone(),
             time(job.last_success.as_deref()),
             duration(job.usual_seconds),

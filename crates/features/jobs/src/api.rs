@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{
-    Router,
+    Extension, Router,
     extract::{Query, State as Shared},
     response::Response,
     routing::get,
@@ -27,6 +27,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     JobRecord, JobState, Run,
     board::{JobBoard, JobReading},
+    maintenance::JobWindows,
 };
 
 /// Some of the jobs: those with a fault first, then in the order of the configuration.
@@ -55,6 +56,12 @@ pub struct JobReport {
     pub fault: Option<String>,
     /// Whether it is in maintenance.
     pub maintenance: bool,
+    /// The reason of its window that ends last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maintenance_reason: Option<String>,
+    /// Who added that window.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maintenance_author: Option<String>,
     /// Its period, or its cron expression with the zone.
     pub schedule: String,
     /// The zone of times in `fault`.
@@ -144,6 +151,8 @@ impl From<JobReading> for JobReport {
             state: status.state,
             fault: status.fault.map(|fault| fault.text),
             maintenance: record.is_in_maintenance(clock::unix_millis()),
+            maintenance_reason: None,
+            maintenance_author: None,
             schedule: job.schedule.rhythm.to_string(),
             time_zone: zone_name(&job.schedule.zone),
             due: rfc3339(status.due),
@@ -159,12 +168,13 @@ impl From<JobReading> for JobReport {
 }
 
 pub(super) fn router(board: Arc<JobBoard>) -> Router<Arc<WebState>> {
-    searching(Router::new().route("/api/v1/jobs", get(list_jobs)).with_state(board))
+    searching(Router::new().route("/api/v1/jobs", get(list_jobs)).route_layer(Extension(board)))
 }
 
 /// Lists jobs with their last runs.
 async fn list_jobs(
-    Shared(board): Shared<Arc<JobBoard>>,
+    Shared(shared): Shared<Arc<WebState>>,
+    Extension(board): Extension<Arc<JobBoard>>,
     Query(query): Query<JobQuery>,
 ) -> Response {
     let mut jobs = board.readings(clock::unix_millis());
@@ -174,8 +184,18 @@ async fn list_jobs(
     sort_by_rank(&mut jobs, |reading| reading.status.fault.is_none().into());
     let first = query.after.0 as usize;
     let PageSize(limit) = query.limit;
+    let live = &shared.web.exporter.live;
+    let windows = JobWindows::new(&live.maintenance, &live.whole_fleet());
+    let report = |reading: JobReading| {
+        let window = windows.of(&reading.job).into_iter().max_by_key(|window| window.until);
+        JobReport {
+            maintenance_reason: window.map(|window| window.reason.clone()),
+            maintenance_author: window.and_then(|window| window.author.clone()),
+            ..reading.into()
+        }
+    };
     answer(&JobPage {
         next: (jobs.len() > first + limit).then(|| (first + limit).to_string()),
-        jobs: jobs.into_iter().skip(first).take(limit).map(Into::into).collect(),
+        jobs: jobs.into_iter().skip(first).take(limit).map(report).collect(),
     })
 }

@@ -8,7 +8,9 @@ use std::{
 };
 
 use heartprobe_fleet::{Fleet, matchers::LabelMatchers, selector};
-use heartprobe_live::maintenance::{Maintenance, MaintenanceWindow, window_of_host};
+use heartprobe_live::maintenance::{
+    Maintenance, MaintenanceWindow, TargetsInMaintenance, window_of_host,
+};
 
 use crate::{
     board::JobBoard,
@@ -47,24 +49,47 @@ impl JobSelector {
     }
 }
 
+/// The windows that hold now.
+pub(crate) struct JobWindows {
+    fleet: Arc<Fleet>,
+    hosts: Arc<TargetsInMaintenance>,
+    selectors: Vec<(JobSelector, Arc<MaintenanceWindow>)>,
+}
+
+impl JobWindows {
+    pub fn new(maintenance: &Maintenance, fleet: &Arc<Fleet>) -> Self {
+        let windows = maintenance.current();
+        let selectors = windows
+            .iter()
+            .filter_map(|window| Some((JobSelector::of_window(window)?, window.clone())));
+        Self {
+            fleet: fleet.clone(),
+            hosts: maintenance.targets(fleet),
+            selectors: selectors.collect(),
+        }
+    }
+
+    /// Returns the windows that cover a job.
+    pub fn of(&self, job: &Job) -> Vec<&Arc<MaintenanceWindow>> {
+        if self.hosts.is_empty() && self.selectors.is_empty() {
+            return Vec::new();
+        }
+        let targets = job.targets(&self.fleet);
+        let of_host = targets.iter().filter_map(|&target| window_of_host(&self.hosts, target));
+        let matching =
+            self.selectors.iter().filter(|(selector, _)| selector.matches(job, &self.fleet));
+        of_host.chain(matching.map(|(_, window)| window)).collect()
+    }
+}
+
 /// Notes on the board which jobs are in maintenance at `now`.
 pub(crate) fn apply(board: &JobBoard, maintenance: &Maintenance, fleet: &Arc<Fleet>, now: u64) {
-    let windows = maintenance.current();
-    let hosts = maintenance.targets(fleet);
-    let selectors: Vec<_> = windows
-        .iter()
-        .filter_map(|window| Some((JobSelector::of_window(window)?, window)))
-        .collect();
+    let windows = JobWindows::new(maintenance, fleet);
     let period_of = |job: &Job| {
-        if windows.is_empty() {
-            return None;
-        }
-        let targets = job.targets(fleet);
-        let of_host = targets.iter().filter_map(|&target| window_of_host(&hosts, target));
-        let matching = selectors.iter().filter(|(selector, _)| selector.matches(job, fleet));
         // A window without a start time has begun, even if it comes from a clock that is ahead.
-        let periods = of_host
-            .chain(matching.map(|&(_, window)| window))
+        let periods = windows
+            .of(job)
+            .into_iter()
             .map(|window| millis(window.since).min(now)..millis(window.until));
         periods.reduce(|one: Range<u64>, other| one.start.min(other.start)..one.end.max(other.end))
     };

@@ -3,7 +3,7 @@
 import { addressOf } from './address.js';
 import { ask } from './api.js';
 import { list, table } from './table.js';
-import { duration, element, milliseconds, showParts } from './text.js';
+import { duration, element, milliseconds, showParts, withAuthor } from './text.js';
 import { clockTime } from './time-zone.js';
 
 /** How many are listed. */
@@ -19,7 +19,7 @@ const page = document.querySelector('#page');
 /** @typedef {{ started: ?string, ended: ?string, duration_seconds: ?number, succeeded: ?boolean, exit_status: ?number,
  *     output?: string }} Run */
 /** @typedef {{ id: string, state: string, fault: ?string, maintenance: boolean, schedule: string, due: string, last_success: ?string,
- *     usual_seconds: ?number, runs: Run[] }} Job */
+ *     usual_seconds: ?number, runs: Run[], maintenance_reason?: string, maintenance_author?: string }} Job */
 
 /**
  * Asks for the jobs of a view.
@@ -98,8 +98,9 @@ function output(runs) {
  * @param {Job} job
  * @returns {HTMLElement}
  */
-function mark({ state, maintenance }) {
-    return element('span', { className: `state ${COLOURS[state]}` }, maintenance ? `${state}, in maintenance` : state);
+function mark({ state, maintenance, maintenance_reason: reason, maintenance_author: author }) {
+    const label = element('span', { className: `state ${COLOURS[state]}` }, maintenance ? `${state}, in maintenance` : state);
+    return maintenance && reason ? element('span', {}, label, `: ${withAuthor(reason, author ?? null)}`) : label;
 }
 
 /**
