@@ -151,6 +151,7 @@ mod tests {
     fn incident_is_shown_with_its_first_step_timeline_and_hosts() {
         let incident = IncidentDetail {
             serving: Vec::new(),
+            silences: Vec::new(),
             report: (&incident("a1")).into(),
             members: from_value(json!([
                 {"group": "switch", "target": "tor-r7", "state": "dead", "behind": false, "cause": "3 missed in a row"},

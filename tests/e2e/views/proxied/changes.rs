@@ -149,6 +149,43 @@ fn silence_of_a_rack_hides_no_host_that_stays_down() {
 }
 
 #[test]
+fn silenced_host_that_boots_without_its_service_alerts() {
+    require_root!("nginx", "curl");
+    let net = Net::new();
+    let addresses = &HOSTS[..3];
+    let hosts: Vec<_> = addresses.iter().map(|host| Host::start(&net.fleet, host)).collect();
+    let site = Site::start(&net, &racks(addresses, "services: [app], incident_after: 2s,"));
+    let start = |(number, address)| {
+        Service::of(&format!("web-{number}"), "app").from(address).start(&net.fleet)
+    };
+    let apps: Vec<_> = (1..).zip(addresses.iter().copied()).map(start).collect();
+    site.until_up(3);
+    hosts[0].now(silent());
+    apps[0].stop();
+    site.until_incident("target=web/web-1");
+    site.run("heartprobe maintenance add web-1 --until-up");
+    site.until("the incident ends", || site.json("incidents")["incidents"] == json!([]));
+    assert_eq!(site.windows().len(), 1);
+
+    hosts[0].now(answer());
+    site.until_incident("service=web/web-1/app");
+    assert_eq!(site.windows(), [""; 0]);
+}
+
+#[test]
+fn job_in_maintenance_shows_the_reason_and_the_author() {
+    require_root!("chromium", "chromedriver", "nginx", "curl");
+    let net = Net::new();
+    let job = "jobs: [{name: backup, host: web-1, every: 1h}]\n";
+    let site = Site::start(&net, &(racks(&HOSTS[..1], "") + job));
+    let browser = site.browser("bob", 1280);
+    site.run("heartprobe maintenance add job_name=backup --for 1h --reason tapes");
+    open(&browser, "jobs");
+    shows(&browser, "#page", r"in maintenance: tapes \(added by ann\)");
+    assert!(site.run("heartprobe jobs").contains("in maintenance: tapes (added by ann)"));
+}
+
+#[test]
 fn reader_sees_what_serves_and_gets_commands_that_work() {
     require_root!("chromium", "chromedriver", "nginx", "curl");
     let net = Net::new();
@@ -168,7 +205,9 @@ fn reader_sees_what_serves_and_gets_commands_that_work() {
         assert_eq!(browser.run("return document.querySelector('dialog .primary')"), Value::Null);
         browser.click(".command button");
         let command = browser.run("return getSelection().toString()");
-        site.run(command.as_str().unwrap());
+        let command = command.as_str().unwrap();
+        assert!(command.ends_with(&format!(" --url http://{PROXY}/hp")), "{command}");
+        site.run_as_given(command);
     };
 
     apps[4].stop();
@@ -200,6 +239,11 @@ fn reader_sees_what_serves_and_gets_commands_that_work() {
     open_form(&browser, "#place .change", "2 hosts");
     run_offered();
     assert_eq!(site.windows(), ["rack=r2 | repair | ann"]);
+
+    open(&browser, "?label=rack!=x%03id%0A%23");
+    browser.click("#place .change");
+    shows(&browser, "dialog .instead", "no command to copy");
+    assert_eq!(browser.run("return document.querySelector('.command')"), Value::Null);
 }
 
 #[test]
@@ -209,6 +253,10 @@ fn other_site_shows_the_page_but_changes_nothing() {
     let site = Site::start(&net, &racks(&HOSTS[..1], ""));
     let browser = site.browser("ann", 1280);
     site.run("heartprobe maintenance add web-1 --for 1h --reason work");
+
+    // A reload would fail from now on, which a metric shows.
+    fs::write(site.files.path().join("heartprobe.yml"), "broken: [").unwrap();
+    let has_reloaded = || site.get("metrics").contains("config_last_reload_successful 0");
 
     // The browser adds Ann's password to these requests.
     browser.open(INTRANET);
@@ -221,8 +269,13 @@ fn other_site_shows_the_page_but_changes_nothing() {
              send(url, {{ method: 'POST', body }}),
              send(url, {{ method: 'POST', body, mode: 'no-cors' }}),
              send(`${{url}}/web-1`, {{ method: 'DELETE' }}),
+             send('http://{PROXY}/hp/-/reload', {{ method: 'POST', mode: 'no-cors' }}),
          ]);"
     ));
+    assert!(!has_reloaded());
+    let reload = format!("http://{PROXY}/hp/-/reload");
+    net.monitor.run("curl", &["-s", "--noproxy", "*", "-u", "ann:sesame", "-X", "POST", &reload]);
+    assert!(has_reloaded());
 
     browser.enter_frame();
     open_form(&browser, "#place .change", "1 host");

@@ -16,6 +16,7 @@ use axum::{
     Router,
     extract::{Path, Query, State as Shared},
     http::StatusCode,
+    middleware::from_fn,
     response::Response,
     routing::get,
 };
@@ -37,6 +38,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     answer,
+    maintenance::{self, MaintenanceReport},
     paging::NEW_FOR,
     parameters::{PageSize, Position, TimeParameter},
     read_history,
@@ -79,6 +81,9 @@ pub struct IncidentDetail {
     /// For an open outage: up to five of its groups, with how many hosts serve now.
     #[serde(default)]
     pub serving: Vec<serving::GroupServing>,
+    /// The windows that were added for it, and hold now.
+    #[serde(default)]
+    pub silences: Vec<MaintenanceReport>,
 }
 
 /// A host of an incident.
@@ -141,7 +146,7 @@ impl IncidentFilter {
 pub(super) fn router() -> Router<Arc<WebState>> {
     Router::new()
         .route("/incidents", get(list_incidents))
-        .route("/incidents/{id}", get(get_incident))
+        .route("/incidents/{id}", get(get_incident).layer(from_fn(super::search)))
 }
 
 /// Sorts incidents as people need them at `now`, and returns how many are new. The new ones lead, and older, recovered and ended ones
@@ -348,6 +353,7 @@ async fn get_incident(
     Ok(answer(&IncidentDetail {
         first_step: is_lasting.then(|| first_step::choose(&incident, parent.as_ref(), shown)),
         serving: serving::of(&incident, &overview),
+        silences: maintenance::of_incident(&incident.headline.id, live),
         report: live.incident_report(&incident),
         actions: live
             .extensions

@@ -152,6 +152,19 @@ async fn list_maintenance(
     answer(&reports.collect::<Vec<_>>())
 }
 
+/// Describes the windows that were added for an incident, and hold now.
+pub(super) fn of_incident(id: &str, live: &Live) -> Vec<MaintenanceReport> {
+    let hosts = format!("incident {id}");
+    let current = live.maintenance.current();
+    let windows = current.iter().map(Arc::as_ref);
+    let windows = windows.filter(|one| one.list.as_ref().is_some_and(|list| list.hosts == hosts));
+    let fleet = live.whole_fleet();
+    let windows = with_targets(windows, &mut TargetSearch::new(&fleet)).into_iter();
+    windows
+        .map(|(window, targets)| MaintenanceReport::new(window, &targets, &fleet, live))
+        .collect()
+}
+
 impl PlannedQuery {
     fn windows(&self, maintenance: &Maintenance) -> Vec<MaintenanceWindow> {
         let now = SystemTime::now();
@@ -180,7 +193,7 @@ async fn begin_maintenance(
         ))
     })?;
     let live = &shared.web.exporter.live;
-    let Draft { mut windows, report } = Draft::of(&request, live)?;
+    let Draft { mut windows, report, .. } = Draft::of(&request, live)?;
     let author = Some(query.author(requester));
     for window in &mut windows {
         window.author.clone_from(&author);
@@ -205,9 +218,11 @@ async fn preview_maintenance(
     Query(query): Query<PreviewQuery>,
 ) -> Result<Response, Problem> {
     let live = &shared.web.exporter.live;
-    let report = Draft::of(&query.into(), live)?.report;
+    let request = query.into();
+    let Draft { report, targets, fleet, .. } = Draft::of(&request, live)?;
     Ok(answer(&MaintenancePreview {
         targets: report.targets,
+        behind: if request.until_up { 0 } else { preview::count_behind(&targets, &fleet) },
         first: report.first,
         notices: report.notices,
         resolve_after_seconds: live.incidents.settings.load().resolve_after.as_secs_f64(),
@@ -218,6 +233,9 @@ async fn preview_maintenance(
 struct Draft {
     windows: Vec<MaintenanceWindow>,
     report: MaintenanceReport,
+    targets: TargetSet,
+    /// The fleet that numbers the targets.
+    fleet: Arc<Fleet>,
 }
 
 impl Draft {
@@ -260,7 +278,7 @@ impl Draft {
             notices: doubt.into_iter().chain(left_out).chain(backdated).collect(),
             ..MaintenanceReport::new(first, &targets, &fleet, live)
         };
-        Ok(Self { windows, report })
+        Ok(Self { windows, report, targets, fleet: fleet.clone() })
     }
 }
 
@@ -432,12 +450,15 @@ fn meant<'a>(
     fleet: &Fleet,
     search: &mut TargetSearch<'_>,
 ) -> Vec<&'a MaintenanceWindow> {
+    // The id of a configured window is its name, which a group or a host may have too.
+    let with_id: Vec<_> = windows.iter().filter(|window| window.series() == which).collect();
+    if !with_id.is_empty() {
+        return with_id;
+    }
     let plan = Hosts::parse(which, fleet).and_then(|hosts| hosts.plan(None));
     let names = [Some(which), plan.as_ref().ok().map(|plan| &*plan.hosts)];
     let is_named = |window: &&MaintenanceWindow| {
-        window.series() == which
-            || window.is_called(which)
-            || names.contains(&Some(&window.to_string()))
+        window.is_called(which) || names.contains(&Some(&window.to_string()))
     };
     if windows.iter().any(|window| is_named(&window)) {
         return windows.iter().filter(is_named).collect();

@@ -16,27 +16,25 @@ import { endButton, silenceButton } from './window-actions.js';
 const page = document.querySelector('#page');
 
 /**
- * Asks for the incident, its graph, and the windows that silence it.
+ * Asks for the incident and its graph.
  * @param {{ incident: string, since: string, until: string }} view
  * @param {?number} _fleet
  * @param {Promise<object>} monitor Tells the topology.
- * @returns {Promise<{ incident: object, smoke: ?object, silences: object[] }>}
+ * @returns {Promise<{ incident: object, smoke: ?object }>}
  */
 export async function load(view, _fleet, monitor) {
     const [incident] = await Promise.all([ask(`incidents/${encodeURIComponent(view.incident)}`), monitor]);
-    // The incident matters more than its windows.
-    const [smoke, windows] = await Promise.all([askGraph(incident, view), ask('maintenance').catch(() => [])]);
-    return { incident, smoke, silences: windows.filter(({ hosts }) => hosts === `incident ${incident.id}`) };
+    return { incident, smoke: await askGraph(incident, view) };
 }
 
 /**
  * Shows the incident.
- * @param {{ incident: object, smoke: ?object, silences: object[] }} answer
+ * @param {{ incident: object, smoke: ?object }} answer
  * @param {object} _view
  * @param {object} monitor
  */
-export function show({ incident, smoke, silences }, _view, monitor) {
-    const { members, timeline, serving, ...report } = incident;
+export function show({ incident, smoke }, _view, monitor) {
+    const { members, timeline, serving, silences, ...report } = incident;
     const canBeSilenced = isDown(incident);
     const warnings = warningsOf(monitor);
     showParts(page, [

@@ -35,7 +35,8 @@ export function maintenanceButton(hosts, name) {
                 `An open incident of only these hosts closes${after(preview)}, and the pager is told that it is resolved.`,
                 'Reports count this time as maintenance, not as downtime.',
             ];
-            return { extent: `This covers ${describe(preview)}.`, effects: [...preview.notices, ...effects] };
+            const behind = preview.behind > 0 ? `, and ${number(preview.behind)} more while ${preview.behind === 1 ? 'it is' : 'they are'} cut off behind ${preview.targets === 1 ? 'that host' : 'those hosts'}` : '';
+            return { extent: `This covers ${describe(preview)}${behind}.`, effects: [...preview.notices, ...effects] };
         },
         command: (values) => ['maintenance', 'add', hosts, '--for', values.duration || '1h', ...reasonWords(values.reason || 'repair')],
         async make(values) {
@@ -67,6 +68,7 @@ export function silenceButton(subject, name) {
             const effects = [
                 `${which} closes${after(preview)}, and the pager is told that it is resolved, although it is not. To keep the page open, acknowledge it in the pager instead.`,
                 rest,
+                `A host that was silent and answers again leaves the silence${after(preview)}, even if its services have not started.`,
                 'A host that recovers and fails again alerts as usual. No restart or other command starts for what is silenced. Reports count the downtime.',
             ];
             return { extent: `This covers ${describe(preview)}.`, effects };

@@ -29,6 +29,23 @@ fn parent_leads_the_members_and_the_advice_only_while_it_is_down() {
 }
 
 #[test]
+fn host_that_is_up_does_not_serve_while_the_service_of_the_incident_is_not() {
+    let server = Server::start(sample());
+    let live = &server.exporter.live;
+    let mut outage = incident("a");
+    outage.headline.service = Some("post\"gres".to_owned());
+    live.incidents.publish(vec![outage.into()], Vec::new());
+    let serving = |state| {
+        let verdict = Verdict::new(state, &Cause::Beats, Moment(0));
+        live.published.service_verdicts.set(probe_common::index::ServiceIndex(0), verdict);
+        let detail = json(&server, "incidents/a");
+        let mut groups = detail["serving"].as_array().unwrap().iter();
+        groups.find(|group| group["group"] == "web").unwrap()["serving"].as_u64().unwrap()
+    };
+    assert_eq!([State::Up, State::Critical, State::Unknown].map(serving), [2, 1, 1]);
+}
+
+#[test]
 fn group_that_lacks_hosts_gets_advice_on_its_inventory() {
     let server = Server::start(crate::testing::groups());
     let mut shortage = incident("a");

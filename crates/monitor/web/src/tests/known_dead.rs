@@ -175,3 +175,52 @@ fn end_closes_overlapping_occurrences_and_says_what_remains() {
     assert!(current.iter().all(|window| window.since > recent), "{current:?}");
     server.stop();
 }
+
+#[test]
+fn rebound_page_changes_nothing_through_a_proxy_without_users() {
+    let mut server = Server::start(site(0));
+    server.access.send_replace(WebAccess { allows_changes: true, ..WebAccess::default() }.into());
+    let window = add(&server, json!({"hosts": "4", "for": "1h"}));
+    let headers = "Origin: http://rebound.example\r\nHeartprobe-Origin: http://rebound.example\r\n";
+    assert_eq!(server.ask("DELETE /api/v1/maintenance/4", headers).status, 403);
+    assert_eq!(end(&server, &window)[0]["targets"], 1);
+    server.stop();
+}
+
+#[test]
+fn end_by_id_leaves_the_window_of_a_group_with_that_name() {
+    let mut server = Server::start(site(0));
+    let maintenance = &server.exporter.live.maintenance;
+    add(&server, json!({"hosts": "4", "for": "2days", "cron": "0 0 * * *", "start": "2001-01-01"}));
+    let daily = (*maintenance.windows()[0]).clone();
+    maintenance.configure([MaintenanceWindow { id: "web".to_owned(), ..daily }.into()].into());
+    let other = add(&server, json!({"hosts": "web", "for": "1h"}));
+    assert_eq!(end(&server, &json!({"id": "web"})).as_array().unwrap().len(), 1);
+    let listed = get(&server, "maintenance");
+    assert!(listed.as_array().unwrap().iter().any(|window| window["id"] == other["id"]));
+    server.stop();
+}
+
+#[test]
+fn preview_counts_the_hosts_behind_the_parents_of_a_timed_window() {
+    let mut server = Server::start(site(0));
+    for (query, behind) in [("0", 2), ("1", 1), ("4", 0), ("web", 0), ("0&until_up=true", 0)] {
+        let preview = get(&server, &format!("maintenance-preview?hosts={query}"));
+        assert_eq!(preview["behind"], behind, "{query}: {preview}");
+    }
+    server.stop();
+}
+
+#[test]
+fn silence_notes_which_hosts_did_not_answer() {
+    let mut server = Server::start(site(0));
+    let live = &server.exporter.live;
+    let zombie = Verdict::new(State::Zombie, &Cause::PortClosed, Moment(0));
+    live.published.verdicts.set(TargetIndex(4), zombie);
+    add(&server, json!({"hosts": "web", "until_up": true}));
+    let windows = live.maintenance.current();
+    let lists = windows.iter().filter_map(|window| window.list.as_ref());
+    let lists: Vec<_> = lists.map(|list| (list.keys.len(), list.were_silent)).collect();
+    assert_eq!(lists, [(1, false), (4, true)]);
+    server.stop();
+}

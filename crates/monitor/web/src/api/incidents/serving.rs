@@ -65,10 +65,29 @@ pub(super) fn of(incident: &Incident, overview: &Overview<'_>) -> Vec<GroupServi
             group.serving += u64::from(serves_as_zombie(host));
         }
     }
-    let extensions = overview.own.live.extensions.all();
-    for host in extensions.iter().flat_map(|one| one.drained(fleet, &|_| true)) {
+    // A host stays `up` while its service is critical or unknown, as in an announced restart.
+    let up_without_service: BTreeSet<_> = overview
+        .services_other_than_up()
+        .filter(|&(index, service)| {
+            services.contains(&*service.name)
+                && !overview.service_verdict(index).state().is_up()
+                && overview.verdict(service.target).state().is_up()
+        })
+        .map(|(_, service)| service.target)
+        .collect();
+    for &host in &up_without_service {
         if let Some(group) = group_of(host).and_then(|number| groups.get_mut(&number)) {
-            let works = overview.verdict(host).state().is_up() || serves_as_zombie(host);
+            group.serving = group.serving.saturating_sub(1);
+        }
+    }
+    let is_wanted = |host| group_of(host).is_some_and(|number| groups.contains_key(&number));
+    let extensions = overview.own.live.extensions.all();
+    let drained: Vec<_> =
+        extensions.iter().flat_map(|one| one.drained(fleet, &is_wanted)).collect();
+    for host in drained {
+        if let Some(group) = group_of(host).and_then(|number| groups.get_mut(&number)) {
+            let is_up = overview.verdict(host).state().is_up();
+            let works = is_up && !up_without_service.contains(&host) || serves_as_zombie(host);
             group.drained += 1;
             // A verdict may have changed since the count.
             group.serving = group.serving.saturating_sub(works.into());

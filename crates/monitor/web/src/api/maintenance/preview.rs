@@ -1,6 +1,7 @@
 //! What a form says about a window before it adds one.
 
-use heartprobe_fleet::TargetId;
+use heartprobe_fleet::{Fleet, ParentState, TargetId, TargetSet};
+use probe_common::index::{ClassIndex, TargetIndex};
 use serde::{Deserialize, Serialize};
 
 use super::request::MaintenanceRequest;
@@ -29,10 +30,26 @@ impl From<PreviewQuery> for MaintenanceRequest {
 pub(super) struct MaintenancePreview {
     /// How many targets.
     pub targets: usize,
-    /// The first ten of them.
+    /// How many other targets are covered while these cut them off.
+    pub behind: usize,
+    /// The first ten targets.
     pub first: Vec<TargetId>,
     /// What may differ from what the request intends, a sentence each.
     pub notices: Vec<String>,
     /// How long an incident stays open when all its hosts are in maintenance, s.
     pub resolve_after_seconds: f64,
+}
+
+/// Counts the other hosts that are cut off when all these targets are down.
+pub(super) fn count_behind(targets: &TargetSet, fleet: &Fleet) -> usize {
+    let targets: Vec<_> = targets.iter().map(TargetIndex).collect();
+    let is_target = |index| targets.binary_search(&index).is_ok();
+    let state = |parent| {
+        if is_target(parent) { ParentState::Down } else { ParentState::Unknown }
+    };
+    let classes = (0..fleet.classes.len()).map(|class| ClassIndex(class as u16));
+    let is_cut_off: Vec<_> =
+        classes.map(|class| fleet.cut_off_by(class, &state).is_some()).collect();
+    let behind = fleet.iter().filter(|(_, target)| is_cut_off[target.class.get()]);
+    behind.filter(|&(index, _)| !is_target(index)).count()
 }
