@@ -8,6 +8,7 @@ use std::{
     env, fs,
     net::UdpSocket,
     ops::Range,
+    os::unix::fs::PermissionsExt as _,
     path::Path,
     sync::{
         Mutex,
@@ -50,11 +51,18 @@ pub const MIN_ROUNDS: usize = 3 * LIVING;
 /// Until the monitor has applied a round, on a busy machine.
 const WITHIN: Duration = Duration::from_mins(1);
 
+/// Each byte of the fleet's key.
+const KEY_BYTE: u8 = 1;
+
+fn key() -> Key {
+    Key::from_bytes([KEY_BYTE; 16])
+}
+
 /// Plays the rounds, and returns whether the monitor stayed level.
 pub fn run(rounds: usize) -> bool {
     let net = Net::new();
     let receiver = Server::start(&net.monitor, RECEIVER, None);
-    let hosts = Hosts::new(hosts::MOST, Key::default());
+    let hosts = Hosts::new(hosts::MOST, key());
     let truth = Truth::new(0);
     let sockets = HostSockets::open(&net.fleet).expect("root may open raw sockets");
     let beats = net.fleet.enter(|| UdpSocket::bind("198.18.0.2:0"));
@@ -66,6 +74,9 @@ pub fn run(rounds: usize) -> bool {
     let folder = tempfile::tempdir_in(program.parent().expect("it is in a folder"));
     let folder = folder.expect("the build's folder is writable");
     let path = folder.path().to_owned();
+    let key_file = path.join("key");
+    fs::write(&key_file, format!("{KEY_BYTE:02x}").repeat(16)).expect("the folder is ours");
+    fs::set_permissions(key_file, fs::Permissions::from_mode(0o600)).expect("the file is ours");
     println!(
         "{} hosts; each of {rounds} reloads replaces {} of them, a group, a service, a job, a rule and a source",
         LIVING * generation::HOSTS,
@@ -175,7 +186,7 @@ fn send_beats(socket: &UdpSocket, hosts: &Hosts, living: &Mutex<Range<usize>>, s
         let pause = Duration::from_secs(1) / generations.len() as u32;
         for number in generations {
             for beat in Generation(number).beats(hosts, seq) {
-                let beat = beat.encode(&Key::default()).to_bytes();
+                let beat = beat.encode(&key()).to_bytes();
                 // As on a real network, what does not get through is lost.
                 let _ = socket.send_to(&beat, ("198.18.0.1", BEAT_PORT));
             }

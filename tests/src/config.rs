@@ -51,7 +51,8 @@ pub fn raw_engine() -> String {
 /// Returns the text of a configuration file: with the engine under test, and with `keys: none`
 /// if it has services or jobs but no key, as the hosts of most tests do.
 pub(crate) fn complete(config: &str) -> String {
-    let has_keys = config.lines().any(|line| line.starts_with("keys:"));
+    let has_keys =
+        config.lines().any(|line| line.starts_with("keys:")) || config.contains("\"keys\":");
     let takes_reports = config.contains("services") || config.contains("jobs");
     let keys = if takes_reports && !has_keys { "\nkeys: none\n" } else { "" };
     with_engine(config) + keys

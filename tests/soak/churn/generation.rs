@@ -125,6 +125,7 @@ pub fn configuration(living: Range<usize>) -> String {
     }
     let config = json!({
         "defaults": {"interval": "1s", "timeout": "500ms", "session_timeout": "4s"},
+        "keys": {"current": "key"},
         "topology": ["rack"],
         "incidents": {"resolve_after": "0s"},
         "groups": groups,
