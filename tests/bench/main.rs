@@ -57,8 +57,9 @@ const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only PART[,P
        bench [--quick] [--targets N[,N…]] --against PROGRAM [--engine kernel|af-xdp|socket|socket-tc|sockets-alone] [--rounds N] [--interval SECONDS]
        bench [--targets N] --only shapes [--shapes NAME[,NAME…]]
        bench [--targets N] [--rounds N] --alone    (production without Prometheus, Alertmanager and the browser)
+       bench [--targets N] --only answers [--against PROGRAM]
        bench --reliability
-parts: rate, peers, production (which includes heartbeats, labels and routes), heartbeats, labels, routes, shapes, archive, start, rtt, requests";
+parts: rate, peers, production (which includes heartbeats, labels and routes), heartbeats, labels, routes, answers, shapes, archive, start, rtt, requests";
 
 impl Plan {
     fn from_arguments(mut arguments: impl Iterator<Item = String>) -> Result<Self, String> {
@@ -167,11 +168,12 @@ fn progress(what: &str, targets: u32) {
 type Part = (&'static str, bool, fn(&Plan));
 
 /// The parts that add nothing to the plot, in the order in which they run.
-const PARTS: [Part; 9] = [
+const PARTS: [Part; 10] = [
     ("production", true, production::run),
     ("heartbeats", true, production::heartbeats::run),
     ("labels", true, production::labels::run),
     ("routes", false, production::routes::run),
+    ("answers", true, production::answers::run),
     ("shapes", true, shapes::run),
     ("archive", true, archive::run),
     ("start", true, start::run),
@@ -222,7 +224,11 @@ fn main() -> ExitCode {
     }
     if let Some(other) = &plan.against {
         println!("{}\n", cost::machine());
-        against::run(&plan, other);
+        if plan.only == ["answers"] {
+            production::answers::run(&plan);
+        } else {
+            against::run(&plan, other);
+        }
         return ExitCode::SUCCESS;
     }
     let baseline = Baseline::measure(plan.window / 3);

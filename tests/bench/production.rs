@@ -1,6 +1,7 @@
 //! A fleet that resembles production, with default settings: some hosts are down, lossy, slow or rebooting, and discovery keeps
 //! replacing hosts. Prometheus and Alertmanager run with the shipped files, and a browser has the page open. Then a site dies.
 
+pub mod answers;
 mod changes;
 pub mod heartbeats;
 pub mod hosts;
