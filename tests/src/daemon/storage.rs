@@ -3,10 +3,14 @@
 use std::{
     collections::BTreeSet,
     fs::{self, File},
+    path::Path,
     time::{Duration, UNIX_EPOCH},
 };
 
-use flate2::read::GzDecoder;
+use heartprobe_storage::{
+    file::{StateFile, unpack},
+    patches,
+};
 use serde_json::Value;
 
 use super::Daemon;
@@ -14,6 +18,11 @@ use crate::{config::after, process::poll};
 
 /// Until a write is complete, on a busy machine.
 const WITHIN: Duration = Duration::from_secs(40);
+
+/// Returns the latest version of a file with this content.
+fn patched(file: &Path, content: Vec<u8>) -> Vec<u8> {
+    patches::apply(&StateFile { name: "", content: "", loss: "" }, file, content)
+}
 
 impl Daemon<'_> {
     /// Waits until a rule has saved that it carried out its action on this subject.
@@ -25,7 +34,8 @@ impl Daemon<'_> {
     pub fn until_action_is_saved_since(&self, rule: &str, subject: &str, since: u64) {
         let file = self.folder.path().join(format!("actions/{rule}.json"));
         let saved = || {
-            let all: Vec<Value> = serde_json::from_slice(&fs::read(&file).ok()?).ok()?;
+            let all: Vec<Value> =
+                serde_json::from_slice(&patched(&file, fs::read(&file).ok()?)).ok()?;
             all.into_iter().find(|orders| {
                 orders["newest"].to_string().contains(subject)
                     && orders["at"].as_u64().unwrap_or_default() >= since
@@ -40,8 +50,8 @@ impl Daemon<'_> {
     pub fn until_incidents_are_saved(&self) {
         let file = self.folder.path().join("incidents/open.json.gz");
         let is_saved = || {
-            let json = GzDecoder::new(File::open(&file).ok()?);
-            let file: Value = serde_json::from_reader(json).ok()?;
+            let json = unpack(File::open(&file).ok()?, u64::MAX).ok()?;
+            let file: Value = serde_json::from_slice(&patched(&file, json)).ok()?;
             let saved = ids(&file["open"], "/incident/headline/id");
             (saved == ids(&self.json("incidents")["incidents"], "/id")).then_some(())
         };

@@ -101,7 +101,11 @@ impl SavedFile {
 
     /// Reads the file in `folder`. Returns `None` if it is missing, or unusable and so
     /// [rejected](StateFile::reject).
-    pub fn read<T>(&self, folder: &Path, parse: fn(Vec<u8>) -> Result<T, ReadError>) -> Option<T> {
+    pub fn read<T>(
+        &self,
+        folder: &Path,
+        parse: impl FnOnce(Vec<u8>) -> Result<T, ReadError>,
+    ) -> Option<T> {
         let path = folder.join(self.name);
         let packed = self.state().read(&path)?;
         let parsed = unpack(&*packed, self.most_bytes).map_err(ReadError::Io).and_then(parse);
@@ -227,7 +231,13 @@ pub fn sync_folder(folder: &Path) -> io::Result<()> {
     }
 }
 
-fn pack_json(content: &impl Serialize) -> io::Result<Vec<u8>> {
+pub(crate) fn pack(content: &[u8]) -> io::Result<Vec<u8>> {
+    let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
+    packed.write_all(content)?;
+    packed.finish()
+}
+
+pub(crate) fn pack_json(content: &impl Serialize) -> io::Result<Vec<u8>> {
     let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
     write_json(&mut packed, content)?;
     packed.finish()

@@ -5,6 +5,7 @@
 //! | --- | --- |
 //! | [`mod@file`] | reads a file, sets it aside if it is unusable, and replaces it atomically |
 //! | [`supplement`] | overwrites in place what changes every few seconds |
+//! | [`patches`] | appends the changes of a large file, and replaces it once a minute |
 //! | [`append`] | appends records |
 //! | [`faults`] | collects what cannot be saved and what is lost, for the warning `storage` |
 //! | [`damage`] | reports damage to a file whose other records remain usable |
@@ -24,6 +25,7 @@ pub mod disk;
 pub mod faults;
 pub mod file;
 pub mod lock;
+pub mod patches;
 mod saver;
 pub mod supplement;
 mod unusable;

@@ -19,7 +19,7 @@ use heartprobe_storage::{Reading, Saver};
 
 pub use self::hold::hold;
 use self::{
-    folder::{ChangedFiles, FOLDER, Files, later, read_files},
+    folder::{ChangedFiles, FOLDER, Files, FolderWriter, later, read_files},
     rule_files::{LaterFile, StoredOrders},
 };
 pub(crate) use self::{
@@ -40,7 +40,7 @@ pub struct ActionStorage {
     maintenance: Arc<Maintenance>,
     changed: ChangedFiles,
     /// It becomes the `saver` once the folder is read.
-    reading: Option<Reading<ChangedFiles>>,
+    reading: Option<Reading<FolderWriter>>,
     saver: Option<Saver>,
     /// The latest content of each file, so that a reload does not wait for the disk.
     files: Mutex<Files>,
@@ -66,7 +66,7 @@ impl ActionStorage {
         storage
     }
 
-    fn new(reading: Reading<ChangedFiles>, maintenance: Arc<Maintenance>) -> Self {
+    fn new(reading: Reading<FolderWriter>, maintenance: Arc<Maintenance>) -> Self {
         Self {
             maintenance,
             changed: ChangedFiles::default(),
@@ -95,7 +95,10 @@ impl ActionStorage {
             self.write(name, orders);
         }
         merge(self);
-        self.saver = self.reading.take().map(|reading| reading.keep(self.changed.clone()));
+        self.saver = self
+            .reading
+            .take()
+            .map(|reading| reading.keep(FolderWriter::new(self.changed.clone())));
         true
     }
 

@@ -229,7 +229,7 @@ impl Owner for IncidentFiles {
         self.queue.lock().late = stored.map(|open| open.incidents);
     }
 
-    fn save(&mut self, folder: &Path, _is_last: bool) -> io::Result<()> {
+    fn save(&mut self, folder: &Path, is_last: bool) -> io::Result<()> {
         let mut queued = self.queue.lock();
         // Their file must stay until the tracker has ended them.
         if queued.late.is_some() {
@@ -251,7 +251,7 @@ impl Owner for IncidentFiles {
             register_file::write(folder, &mut self.journal, register)?;
         }
         self.unsaved = None;
-        Ok(())
+        self.file.settle(is_last)
     }
 
     fn pause(&self, _took: Duration) -> Duration {

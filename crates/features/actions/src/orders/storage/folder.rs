@@ -12,7 +12,8 @@ use heartprobe_live::maintenance::Hold;
 use heartprobe_os::threads;
 use heartprobe_storage::{
     Owner,
-    file::{StateFile, create_folder, remove, replace},
+    file::{StateFile, create_folder},
+    patches::{self, PatchedFile},
 };
 
 use super::{hold::decided, rule_files::salvage};
@@ -95,6 +96,7 @@ pub(super) fn read_files(folder: &Path) -> StoredFiles {
         }
         let Some(name) = name.strip_suffix(".json") else { continue };
         let Some(content) = FOLDER.read(&path) else { continue };
+        let content = patches::apply(&FOLDER, &path, content);
         if let Some((error, readable)) = salvage(name, &content) {
             FOLDER.reject(&path, &error);
             stored.salvaged.insert(name.into(), readable);
@@ -111,31 +113,45 @@ impl ChangedFiles {
     }
 }
 
-impl Owner for ChangedFiles {
+/// Writes the files that have changed.
+pub(super) struct FolderWriter {
+    pending: ChangedFiles,
+    /// The files that were written lately, by name.
+    recent: BTreeMap<Arc<str>, PatchedFile>,
+}
+
+impl FolderWriter {
+    pub(super) const fn new(pending: ChangedFiles) -> Self {
+        Self { pending, recent: BTreeMap::new() }
+    }
+}
+
+impl Owner for FolderWriter {
     type Stored = StoredFiles;
 
     const IS_URGENT: bool = true;
 
     /// What cannot be written is kept for the next time, unless it has changed again.
-    fn save(&mut self, folder: &Path, _is_last: bool) -> io::Result<()> {
-        let changed = std::mem::take(&mut *self.changed());
+    fn save(&mut self, folder: &Path, is_last: bool) -> io::Result<()> {
+        let changed = std::mem::take(&mut *self.pending.changed());
         let mut result = Ok(());
         // Finished orders must reach `RULE.later.json` before they leave `RULE.json`.
         for (name, orders) in changed.into_iter().rev() {
-            if result.is_err() && self.changed().contains_key(&later(&name)) {
-                self.changed().entry(name).or_insert(orders);
+            if result.is_err() && self.pending.changed().contains_key(&later(&name)) {
+                self.pending.changed().entry(name).or_insert(orders);
                 continue;
             }
-            let file = file(folder, &name);
-            let written = match &*orders {
-                [] => remove(&file),
-                orders => replace(&file, orders),
-            };
-            if let Err(error) = written {
-                self.changed().entry(name).or_insert(orders);
+            let writer = self.recent.entry(name.clone());
+            let writer = writer.or_insert_with(|| PatchedFile::new(file(folder, &name)));
+            if let Err(error) = writer.write(String::from_utf8_lossy(&orders).into_owned()) {
+                self.pending.changed().entry(name).or_insert(orders);
                 result = Err(error);
             }
         }
+        for writer in self.recent.values_mut() {
+            result = result.and(writer.settle(is_last));
+        }
+        self.recent.retain(|_, writer| !writer.is_idle());
         result
     }
 
@@ -147,13 +163,13 @@ impl Owner for ChangedFiles {
 #[test]
 fn finished_orders_stay_in_the_main_file_until_the_second_one_has_them() {
     let storage = tempfile::tempdir().unwrap();
-    let mut state = ChangedFiles::default();
+    let mut state = FolderWriter::new(ChangedFiles::default());
     let folder = storage.path();
     let [main, later] = ["page", "page.later"].map(|name| file(folder, name));
     fs::write(&main, "finished").unwrap();
     fs::create_dir(&later).unwrap();
     let moved = [("page", Vec::new()), ("page.later", b"finished".to_vec())];
-    state.changed().extend(moved.map(|(name, content)| (name.into(), content)));
+    state.pending.changed().extend(moved.map(|(name, content)| (name.into(), content)));
     state.save(folder, false).unwrap_err();
     assert!(main.exists());
     fs::remove_dir(&later).unwrap();

@@ -2,9 +2,9 @@
 
 use std::{fs, path::Path, sync::Arc};
 
-use heartprobe_storage::file::remove;
+use heartprobe_storage::patches::{self, PatchedFile};
 
-use super::folder::file;
+use super::folder::{FOLDER, file};
 use crate::{ActionRule, orders::shared_orders::TargetOrders};
 
 /// How many targets of a removed rule are named.
@@ -18,7 +18,7 @@ pub(crate) fn warn_of_removed(folder: &Path, rules: &[Arc<ActionRule>]) {
         if name.contains('.') {
             warn_of_unended(&orders);
             // Remove the file, so that the warning is logged only once.
-            let _ = remove(&file(&folder, &name));
+            let _ = PatchedFile::new(file(&folder, &name)).write(String::new());
             continue;
         }
         tracing::warn!(
@@ -63,8 +63,8 @@ pub(super) fn removed(
     let removed = files.filter_map(|file| {
         let name = file.file_name().into_string().ok()?;
         let name = name.strip_suffix(".json").filter(|name| !is_known(name))?;
-        let mut orders: Vec<TargetOrders> =
-            serde_json::from_slice(&fs::read(file.path()).ok()?).ok()?;
+        let content = patches::apply(&FOLDER, &file.path(), fs::read(file.path()).ok()?);
+        let mut orders: Vec<TargetOrders> = serde_json::from_slice(&content).ok()?;
         orders.retain(|orders| !orders.is_done());
         (!orders.is_empty()).then(|| (name.to_owned(), orders))
     });

@@ -168,17 +168,18 @@ fn folder_that_cannot_be_listed_is_not_empty() {
 #[test]
 fn failed_write_is_repeated() {
     let folder = tempfile::tempdir().unwrap();
-    let mut state = ChangedFiles::default();
+    let state = ChangedFiles::default();
+    let mut writer = FolderWriter::new(state.clone());
     let obstacle = file(folder.path(), "drain");
     fs::create_dir(&obstacle).unwrap();
     state.changed().insert("drain".into(), b"[]".to_vec());
-    state.save(folder.path(), false).unwrap_err();
+    writer.save(folder.path(), false).unwrap_err();
     fs::remove_dir(&obstacle).unwrap();
-    state.save(folder.path(), false).unwrap();
+    writer.save(folder.path(), false).unwrap();
     assert_eq!(fs::read(&obstacle).unwrap(), b"[]");
     for _ in 0..2 {
         state.changed().insert("drain".into(), Vec::new());
-        state.save(folder.path(), false).unwrap();
+        writer.save(folder.path(), false).unwrap();
         assert!(!obstacle.exists());
     }
     assert!(state.changed().is_empty());

@@ -6,6 +6,7 @@ use std::{io, path::Path, sync::Arc};
 use heartprobe_incidents::{Incident, Severity};
 use heartprobe_storage::{
     file::write_json,
+    patches::{self, PatchedFile},
     supplement::{Supplement, SupplementWriter},
 };
 
@@ -14,7 +15,7 @@ use super::{FILE, OpenIncidents};
 /// A newer version of [`FILE`], with the same [`IncidentOutline`].
 const NEWER: Supplement = Supplement { name: "open-newer", base: &FILE };
 
-/// What decides about pages. Every change of it replaces the file, so that a damaged supplement
+/// What decides about pages. Every change of it is saved durably, so that a damaged supplement
 /// costs only figures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IncidentOutline {
@@ -37,15 +38,21 @@ impl IncidentOutline {
 
 /// Reads the newest version in `folder`. It blocks.
 pub fn read(folder: &Path) -> Option<OpenIncidents> {
-    let base = FILE.read(folder, |json| OpenIncidents::parse(&json))?;
+    let base = FILE.read(folder, |json| {
+        OpenIncidents::parse(&patches::apply(&FILE.state(), &folder.join(FILE.name), json))
+    })?;
     let newer = base.written.and_then(|base| NEWER.read(folder, base));
     let newer = newer.and_then(|json| OpenIncidents::parse(&json).ok());
     Some(newer.unwrap_or(base))
 }
 
-/// Writes the file. It knows the outline that the file has.
+/// Writes the file.
 #[derive(Default)]
-pub struct OpenFile(Option<(IncidentOutline, SupplementWriter)>);
+pub struct OpenFile {
+    file: Option<PatchedFile>,
+    /// The outline that the file has.
+    supplement: Option<(IncidentOutline, SupplementWriter)>,
+}
 
 impl OpenFile {
     /// Saves a version. One without an outline is the last of the run.
@@ -55,19 +62,25 @@ impl OpenFile {
         open: &OpenIncidents,
         outline: Option<IncidentOutline>,
     ) -> io::Result<()> {
-        if let Some((saved, writer)) = &mut self.0
+        if let Some((saved, writer)) = &mut self.supplement
             && outline.as_ref() == Some(saved)
             && folder.join(FILE.name).exists()
             && writer.write(&|file| write_json(file, open)).is_ok()
         {
             return Ok(());
         }
-        FILE.replace_json(folder, open)?;
-        self.0 = outline.zip(open.written.map(|base| NEWER.writer(folder, base)));
-        if self.0.is_none() {
+        let file = self.file.get_or_insert_with(|| PatchedFile::new(folder.join(FILE.name)));
+        file.write(serde_json::to_string(open)?)?;
+        self.supplement = outline.zip(open.written.map(|base| NEWER.writer(folder, base)));
+        if self.supplement.is_none() {
             NEWER.remove(folder);
         }
         Ok(())
+    }
+
+    /// See [`PatchedFile::settle`].
+    pub fn settle(&mut self, is_last: bool) -> io::Result<()> {
+        self.file.as_mut().map_or(Ok(()), |file| file.settle(is_last))
     }
 }
 
