@@ -46,6 +46,7 @@ use heartprobe_os::memory;
 use heartprobe_pipeline::{BeatOptions, Monitor, OwnShare, PingOptions, SavedState};
 use heartprobe_rows::{received::Source, table::Table};
 use heartprobe_storage::Saver;
+pub use heartprobe_web::ReloadRequest;
 use heartprobe_web::{Routes, api::cluster::ClusterReader};
 use probe_common::siphash::Key;
 use tokio::sync::watch;

@@ -8,7 +8,7 @@ use std::{
 };
 
 use heartprobe_actions::{ActionHistory, Actions};
-use heartprobe_daemon::Daemon;
+use heartprobe_daemon::{Daemon, ReloadRequest};
 use heartprobe_feature::{Feature as _, Features};
 use heartprobe_history::{History, HistoryFolder};
 use heartprobe_incidents::text::Locale;
@@ -27,12 +27,10 @@ use super::{
 };
 use crate::scenario::Settings;
 
-type Reload = oneshot::Sender<Result<(), String>>;
-
 /// What an operator can do to a running monitor.
 pub struct Controls {
     main: JoinHandle<()>,
-    reload: mpsc::Sender<Reload>,
+    reload: mpsc::Sender<ReloadRequest>,
     stop: Option<oneshot::Sender<()>>,
     live: Rc<OnceCell<Arc<Live>>>,
 }
@@ -62,7 +60,7 @@ struct Program {
     /// Whether the history of actions runs, which also records the restarts by agents.
     has_action_history: bool,
     os: Rc<Os>,
-    reloads: mpsc::Receiver<Reload>,
+    reloads: mpsc::Receiver<ReloadRequest>,
     stopped: oneshot::Receiver<()>,
     live: Rc<OnceCell<Arc<Live>>>,
 }
