@@ -124,6 +124,9 @@ fn cells(row: &[&ListedEvent]) -> [String; 5] {
             group = format!("{} groups", groups.len());
         }
         subject = format!("{subject} and {} more", number(size(row) as u32 - 1));
+        if newest.is_fleet_change() {
+            explanation += " in the last change";
+        }
         explanation = format!("{explanation}; the first at {}", time(&oldest.event));
     }
     [time(newest), group, subject, change(row[0]), explanation]
@@ -199,7 +202,7 @@ mod tests {
             [
                 "db db-1 critical -> dead no reply to 3 probes in a row",
                 "web 720 and 719 more up -> - no longer configured; the first at 1970-01-01T00:02:00Z",
-                "discovery and 143 more fleet the fleet has changed: 5 targets removed; the first at 1970-01-01T00:10:00Z",
+                "discovery and 143 more fleet the fleet has changed: 5 targets removed in the last change; the first at 1970-01-01T00:10:00Z",
             ]
         );
     }
