@@ -9,14 +9,17 @@ use std::{
     ops::Range,
     os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    sync::Arc,
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use heartprobe_os::{
-    clock::MIN_STEP_MS,
+    clock::{self, MIN_STEP_MS},
     files::{replace_with, set_aside},
+    simulation, threads,
 };
 use heartprobe_storage::{damage::Damage, faults};
+use heartprobe_time::Moment;
 
 use super::{
     record::{Record, decode},
@@ -208,14 +211,15 @@ pub struct HistoryWriter {
     folder: PathBuf,
     /// How many bytes all files may have.
     most: u64,
-    file: File,
+    /// A running sync shares it.
+    file: Arc<File>,
     /// Where it is.
     path: PathBuf,
     /// The size of the file's opening restatement of open problems, and the file's current size, bytes.
     sizes: [u64; 2],
     /// Whether all records would survive a power cut.
     is_synced: bool,
-    next_sync: Instant,
+    next_sync: Moment,
 }
 
 impl HistoryWriter {
@@ -250,10 +254,10 @@ impl HistoryWriter {
             folder: folder.to_owned(),
             most,
             sizes: [0, file.metadata()?.len()],
-            file,
+            file: file.into(),
             path,
             is_synced: true,
-            next_sync: Instant::now(),
+            next_sync: Moment(0),
         };
         Ok((writer, known_until))
     }
@@ -269,7 +273,7 @@ impl HistoryWriter {
     /// # Errors
     /// If it cannot be written, or others cannot be removed.
     pub fn begin(&mut self, start: &[u8], now: u64) -> io::Result<()> {
-        self.file.sync_data()?;
+        self.sync();
         let room = self.most.saturating_sub(self.most / FILES + start.len() as u64);
         let mut total = 0;
         let all = files(&self.folder)?;
@@ -282,7 +286,7 @@ impl HistoryWriter {
         // The newest file has to be the last, even within one millisecond.
         let begun = all.last().map_or(now, |last| now.max(last.begun + 1));
         self.path = path(&self.folder, begun);
-        self.file = open(&self.path)?;
+        self.file = open(&self.path)?.into();
         self.sizes = [start.len() as u64, 0];
         // The last file must restate the open outages, so an empty one cannot stay.
         self.write(start).inspect_err(|_| drop(fs::remove_file(&self.path)))
@@ -302,12 +306,22 @@ impl HistoryWriter {
         }
         self.sizes[1] += records.len() as u64;
         self.is_synced &= records.is_empty();
-        if !self.is_synced && Instant::now() >= self.next_sync {
-            self.file.sync_data()?;
-            self.is_synced = true;
-            self.next_sync = Instant::now() + SYNC_INTERVAL;
+        let is_syncing = Arc::strong_count(&self.file) > 1;
+        if !self.is_synced && !is_syncing && clock::monotonic() >= self.next_sync {
+            self.sync();
         }
         Ok(())
+    }
+
+    /// Syncs on another thread, because a kill loses the events that wait for this one. A disk
+    /// that fails here also fails the saves of other state, which report it.
+    fn sync(&mut self) {
+        if simulation::os().is_none() {
+            let file = self.file.clone();
+            let _ = threads::start(move || drop(file.sync_data()));
+        }
+        self.is_synced = true;
+        self.next_sync = clock::monotonic() + SYNC_INTERVAL;
     }
 
     /// Returns whether all records would survive a power cut. If not, a write should follow soon,
