@@ -134,6 +134,11 @@ impl HistoryFile {
         })
     }
 
+    /// Returns its intact records. With `hosts`, it leaves out most events of other targets.
+    pub(super) fn records(&self, hosts: Option<&[Box<str>]>) -> io::Result<Vec<Record>> {
+        Ok(skim::records(&mut self.read()?, hosts))
+    }
+
     fn read(&self) -> io::Result<Vec<u8>> {
         match fs::read(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),

@@ -65,7 +65,7 @@ pub use self::{
     record::PastEvent,
     recorder::History,
     roster::keep_roster,
-    search::{FoundEvents, find, merge},
+    search::{FoundEvents, find, find_for_hosts, merge},
 };
 use self::{
     clock::HistoryClock,

@@ -28,13 +28,29 @@ pub struct FoundEvents {
 pub fn find(
     folder: &Path,
     newest_file: u64,
+    time: Range<u64>,
+    most: usize,
+    is_wanted: impl Fn(&PastEvent) -> bool,
+) -> io::Result<FoundEvents> {
+    find_for_hosts(folder, None, newest_file, time, most, is_wanted)
+}
+
+/// Works like [`find`], and is faster if `hosts` has the names of all targets whose events can be
+/// wanted.
+///
+/// # Errors
+/// If the disk fails.
+pub fn find_for_hosts(
+    folder: &Path,
+    hosts: Option<&[Box<str>]>,
+    newest_file: u64,
     mut time: Range<u64>,
     most: usize,
     is_wanted: impl Fn(&PastEvent) -> bool,
 ) -> io::Result<FoundEvents> {
     let copies = copies::best(folder)?;
     let hidden = copies.iter().map(|(time, _)| time.clone()).collect();
-    let own = find_own(folder, newest_file, &time, &hidden, most, &is_wanted)?;
+    let own = find_own(folder, hosts, newest_file, &time, &hidden, most, &is_wanted)?;
     if let Some(oldest) = own.events.last().filter(|_| own.events.len() == most) {
         time.start = oldest.time;
     }
@@ -64,6 +80,7 @@ pub fn merge(newer: Vec<PastEvent>, other: Vec<PastEvent>) -> Vec<PastEvent> {
 /// `hidden` is the steady time for which copies replace the monitor's own events.
 fn find_own(
     folder: &Path,
+    hosts: Option<&[Box<str>]>,
     newest_file: u64,
     time: &Range<u64>,
     hidden: &TimeSet,
@@ -78,9 +95,7 @@ fn find_own(
             && dated.time.end >= time.start
     };
     for DatedFile { file, skew, .. } in files.iter().rev().filter(may_have) {
-        let mut records = Vec::new();
-        file.visit(|record| records.push(record))?;
-        for record in records.into_iter().rev() {
+        for record in file.records(hosts)?.into_iter().rev() {
             let Record::Event(event) = record else {
                 continue;
             };

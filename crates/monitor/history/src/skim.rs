@@ -15,7 +15,6 @@ const EVENT: u32 = 1;
 
 /// What a frame of an event file holds.
 #[derive(Debug, PartialEq, Eq)]
-#[expect(clippy::large_enum_variant, reason = "it is passed on, and never stored")]
 pub(super) enum Skimmed {
     Record(Record),
     /// An intact event of another host, of which only the time is read.
@@ -49,10 +48,22 @@ pub(super) fn visit(bytes: &mut [u8], hosts: Option<&[Box<str>]>, mut take: impl
                 take(Skimmed::Other(other.time));
             }
             _ => record::visit(frame, |record| {
-                take(record.map_or(Skimmed::Damaged, Skimmed::Record))
+                take(record.map_or(Skimmed::Damaged, Skimmed::Record));
             }),
         }
     }
+}
+
+/// Returns the intact records in `bytes`. With `hosts`, it leaves out most events of other targets.
+pub(super) fn records(bytes: &mut [u8], hosts: Option<&[Box<str>]>) -> Vec<Record> {
+    let mut records = Vec::new();
+    let mut buffer = [0; MAX_SHORT_FRAME];
+    for frame in frames(bytes) {
+        if hosts.and_then(|hosts| other_event(frame, hosts, &mut buffer)).is_none() {
+            record::visit(frame, |record| records.extend(record));
+        }
+    }
+    records
 }
 
 /// Splits bytes after each zero. `skip_until` searches by words, and so beats `split_inclusive`.

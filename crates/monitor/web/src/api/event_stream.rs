@@ -87,6 +87,14 @@ impl EventFilter {
             && self.state.as_ref().is_none_or(is_state)
     }
 
+    /// Returns all names that a [wanted host](Self::has_host) can have; `None` without `target`.
+    pub(super) fn host_names(&self, meant: &[TargetId]) -> Option<Vec<Box<str>>> {
+        let wanted = self.target.as_deref()?;
+        let without_group = wanted.match_indices('/').map(|(at, _)| &wanted[at + 1..]);
+        let names = meant.iter().map(|id| &*id.target).chain(without_group).chain([wanted]);
+        Some(names.map(Box::from).collect())
+    }
+
     /// Returns whether a host is among the wanted ones.
     pub(super) fn has_host(&self, meant: &[TargetId], group: &str, target: &str) -> bool {
         let is_target = |wanted: &str| {

@@ -266,6 +266,7 @@ async fn find(
     let filter = query.filter();
     let has_additions = query.additions;
     let meant = filter.meant_targets(&shared.web.exporter.live.whole_fleet());
+    let hosts = filter.host_names(&meant);
     let is_wanted = move |event: &PastEvent| {
         (since..until).contains(&event.time)
             && after.is_none_or(|after| after.has(event))
@@ -285,6 +286,11 @@ async fn find(
         .first()
         .is_some_and(|event| event.time / 1_000_000 < since && board.is_in_order_since(since));
     let recent = recent.iter().rev().filter(|event| !event.is_restated);
+    let recent = recent.filter(|event| {
+        let id = event.subject.target();
+        let is_named = |hosts: &[Box<str>]| hosts.iter().any(|host| **host == *id.target);
+        id.group.is_empty() || hosts.as_deref().is_none_or(is_named)
+    });
     let recent = recent.map(|event| PastEvent::from(&**event));
     let recent = recent.filter(|event| {
         event.is_fleet_change() || copied.length_within(&(event.time..event.time + 1)) == 0
@@ -303,7 +309,14 @@ async fn find(
         let is_older =
             move |event: &PastEvent| (event.id < oldest || event.is_copy()) && is_wanted(event);
         let find = move |folder: &Path| {
-            history::find(folder, newest_file, since..until, missing, is_older)
+            history::find_for_hosts(
+                folder,
+                hosts.as_deref(),
+                newest_file,
+                since..until,
+                missing,
+                is_older,
+            )
         };
         let found = match read_history(shared, find).await {
             Ok(found) => found,
