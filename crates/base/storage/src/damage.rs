@@ -3,10 +3,20 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
+    path::{Path, PathBuf},
+    sync::Mutex,
 };
 
-use crate::faults;
+use rustix::fs::{XattrFlags, getxattr, setxattr};
+
+use crate::faults::{self, lock};
+
+/// The extended attribute with the offset of the last damage that has opened the warning. It
+/// follows a file that is rotated, and leaves its bytes and its modification time alone.
+const REPORTED: &str = "user.heartprobe.damage";
+
+/// The files whose damage this run has logged.
+static LOGGED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
 /// A damaged file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,9 +27,23 @@ pub struct Damage {
 }
 
 impl Damage {
-    /// Notes that a file with this content is damaged. That is reported once for each file.
+    /// Notes that a file with this content is damaged. Each run logs that, but only the first
+    /// opens the warning, because the damage can stay for years.
     pub fn found(file: PathBuf, content: &'static str) -> Self {
-        if faults::report_loss(&file, content) {
+        Self::found_at(file, content, 0)
+    }
+
+    /// Works like [`Self::found`], but opens the warning again if the damage begins at a later
+    /// `offset` than any before.
+    pub fn found_at(file: PathBuf, content: &'static str, offset: usize) -> Self {
+        let offset = offset as u64;
+        if reported_offset(&file).is_none_or(|reported| reported < offset) {
+            faults::report_loss(&file, content);
+            // If the file cannot be marked, the next run warns again.
+            let _ = setxattr(&file, REPORTED, &offset.to_le_bytes(), XattrFlags::empty());
+        }
+        let is_new = lock(&LOGGED).insert(file.clone());
+        if is_new {
             tracing::warn!(
                 "{} is damaged, so {content} may be missing; its readable records still count. Check the disk",
                 file.display()
@@ -49,5 +73,28 @@ impl Damage {
             })
         });
         sentences.reduce(|one, other| format!("{one}; {other}"))
+    }
+}
+
+fn reported_offset(file: &Path) -> Option<u64> {
+    let mut offset = [0; 8];
+    getxattr(file, REPORTED, &mut offset[..]).ok()?;
+    Some(u64::from_le_bytes(offset))
+}
+
+#[test]
+fn only_new_damage_opens_the_warning() {
+    let storage = tempfile::tempdir().unwrap();
+    let mut file = storage.path().join("records");
+    std::fs::write(&file, "torn").unwrap();
+    for (run, (offset, is_new)) in [(0, true), (0, false), (9, true), (0, false)].iter().enumerate()
+    {
+        // A run remembers losses by their paths, so another folder stands for another run.
+        let folder = storage.path().join(run.to_string());
+        std::fs::create_dir(&folder).unwrap();
+        std::fs::rename(&file, folder.join("records")).unwrap();
+        file = folder.join("records");
+        Damage::found_at(file.clone(), "records", *offset);
+        assert_eq!(faults::lost(&folder).is_some(), *is_new, "run {run}");
     }
 }

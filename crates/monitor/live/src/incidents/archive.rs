@@ -158,17 +158,22 @@ fn visit(
         };
         let mut damage = None;
         let mut latest = None;
-        for line in text.rsplit(|&byte| byte == b'\n').filter(|line| !line.is_empty()) {
-            let line =
-                match serde_json::from_slice::<Incident>(line) {
-                    Ok(mut incident) => {
-                        incident.headline.upgrade();
-                        latest = latest.max(incident.headline.ended);
-                        Ok(incident)
-                    }
-                    Err(_) => Err(&*damage
-                        .get_or_insert_with(|| Damage::found(file.clone(), "ended incidents"))),
-                };
+        let mut offset = text.len() + 1;
+        for line in text.rsplit(|&byte| byte == b'\n') {
+            offset -= line.len() + 1;
+            if line.is_empty() {
+                continue;
+            }
+            let line = match serde_json::from_slice::<Incident>(line) {
+                Ok(mut incident) => {
+                    incident.headline.upgrade();
+                    latest = latest.max(incident.headline.ended);
+                    Ok(incident)
+                }
+                Err(_) => Err(&*damage.get_or_insert_with(|| {
+                    Damage::found_at(file.clone(), "ended incidents", offset)
+                })),
+            };
             if !take(line) {
                 return Ok(());
             }
