@@ -11,6 +11,8 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
+use heartprobe_storage::damage::Damage;
+
 use crate::record::{Record, visit};
 
 /// The longest time that a crash or a power cut can remove from the end of a file, ms.
@@ -35,6 +37,7 @@ pub(super) fn repair(mut file: &File, path: &Path, begun: u64, marked: u64) -> i
         file.set_len(length as u64)?;
         latest
     } else {
+        Damage::found_at(path.to_owned(), "events and outages", length);
         // This keeps the broken record from spoiling the next one.
         file.write_all(&[0])?;
         marked
@@ -85,9 +88,11 @@ mod tests {
         file.set_modified(UNIX_EPOCH + Duration::from_millis(BEGUN + 9 * step)).unwrap();
 
         let (mut writer, known_until) = HistoryWriter::open(folder.path(), u64::MAX, 0).unwrap();
+        let is_reported = heartprobe_storage::faults::lost(folder.path()).is_some();
         writer.write(&record(10)).unwrap();
         let mut count = 0;
         let damage = files(folder.path()).unwrap()[0].visit(|_| count += 1).unwrap();
+        assert_eq!(is_reported, damage.is_some());
         (known_until - BEGUN, count, damage.is_some())
     }
 
