@@ -67,7 +67,9 @@ impl StateFile {
     pub fn reject(&self, path: &Path, error: &dyn Display) {
         unusable::set_aside(path);
         faults::note_absent(path);
-        faults::report_loss(path, self.content);
+        if !unusable::is_out_of_reach(path) {
+            faults::report_loss(path, self.content);
+        }
         let Self { content, loss, .. } = self;
         let path = path.display();
         tracing::warn!(%path, "cannot use the {content} of the last run in {path}: {error}; {loss}");
