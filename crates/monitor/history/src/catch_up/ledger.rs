@@ -13,7 +13,7 @@ use heartprobe_live::{
     snapshot::Live,
 };
 use heartprobe_os::files::replace;
-use heartprobe_storage::faults::WriteStatus;
+use heartprobe_storage::{faults::WriteStatus, file::StateFile};
 use heartprobe_time::time_set::{TimeSet, overlap};
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +21,7 @@ use crate::{
     HistoryBoard, HistoryFolder,
     copies::{self, CopyFile, Excerpt},
     files::{DatedFile, STALE, dated_files, files},
-    journal::{Journal, Span, SpanKind, encode, read_frames},
+    journal::{Journal, Span, SpanKind, decode, encode, read_frames},
     ranks::{Rank, Request, Runs, paint},
     record::Record,
     roster::{self, Listing},
@@ -29,7 +29,11 @@ use crate::{
 };
 
 /// The file with the ranks of the monitor's own record, in the folder of copies. The number is the format.
-const FILE: &str = "ranks.1";
+const FILE: StateFile = StateFile {
+    name: "ranks.1",
+    content: "ranks of the history",
+    loss: "all that peers have is copied again",
+};
 
 /// How often that file is saved while the rank stays the same.
 const SAVE_INTERVAL: u64 = 60_000;
@@ -58,7 +62,8 @@ type Source = (Rank, Option<Arc<CopyFile>>);
 
 #[derive(Debug)]
 pub(super) struct Ledger {
-    status: WriteStatus,
+    ranks_status: WriteStatus,
+    copies_status: WriteStatus,
     folder: HistoryFolder,
     own: OwnRanks,
     absence: Range<u64>,
@@ -67,7 +72,7 @@ pub(super) struct Ledger {
 }
 
 fn file(events: &Path) -> PathBuf {
-    copies::folder(events).join(FILE)
+    copies::folder(events).join(FILE.name)
 }
 
 /// Returns from when on the monitor keeps the copies that it needs.
@@ -76,13 +81,18 @@ pub(crate) fn copies_since(events: &Path) -> io::Result<u64> {
     Ok(saved.and_then(|mut frames| frames.pop()?).map_or(0, |ranks| ranks.floor))
 }
 
+fn read_ranks(file: &Path) -> Option<OwnRanks> {
+    let ranks = decode(&mut FILE.read(file)?);
+    if ranks.is_none() {
+        FILE.reject(file, &"invalid content");
+    }
+    ranks
+}
+
 impl Ledger {
     /// Opens the ledger of a monitor that was stopped during `absence`, which starts at 0 if the monitor has no events.
     pub fn open(folder: HistoryFolder, absence: Range<u64>) -> Self {
-        // Without the file, all that peers have is copied again.
-        let saved = read_frames(&file(&folder.path)).ok().flatten();
-        let mut own = saved
-            .and_then(|mut frames| frames.pop()?)
+        let mut own = read_ranks(&file(&folder.path))
             .unwrap_or(OwnRanks { whole_since: absence.start, ..OwnRanks::default() });
         // In a backup, the ranks can be newer than the events.
         paint(&mut own.runs, absence.start..u64::MAX, None);
@@ -99,7 +109,8 @@ impl Ledger {
             }
         }
         Self {
-            status: WriteStatus::new(copies::folder(&folder.path), "copies of the history"),
+            ranks_status: WriteStatus::new(file(&folder.path), FILE.content),
+            copies_status: WriteStatus::new(copies::folder(&folder.path), "copies of the history"),
             folder,
             own,
             absence: if absence.start == 0 { 0..0 } else { absence },
@@ -140,7 +151,7 @@ impl Ledger {
     pub fn save(&self) -> io::Result<()> {
         let saved = fs::create_dir_all(copies::folder(&self.folder.path))
             .and_then(|()| replace(&file(&self.folder.path), &encode(&self.own)?, 0o600));
-        self.status.record(&saved);
+        self.ranks_status.record(&saved);
         saved
     }
 
@@ -298,7 +309,9 @@ impl Ledger {
     /// Stores a copy. Removes the copies that are now hidden, and the oldest ones beyond half of the events' size limit.
     pub fn store(&mut self, excerpt: Excerpt) -> io::Result<()> {
         let events = &self.folder.path;
-        copies::write(events, excerpt, self.own.skew)?;
+        let written = copies::write(events, excerpt, self.own.skew);
+        self.copies_status.record(&written);
+        written?;
         let mut kept = HashSet::new();
         let mut size = 0;
         let floor = self.own.floor;
@@ -336,4 +349,49 @@ fn add_incidents(excerpt: &mut Excerpt, live: &Live) -> io::Result<()> {
         excerpt.incidents.push(serde_json::to_string(&*incident)?);
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use heartprobe_storage::faults;
+
+    use super::*;
+
+    fn open(storage: &Path) -> Ledger {
+        Ledger::open(HistoryFolder { path: storage.join("events"), most: 1 << 20 }, 0..0)
+    }
+
+    #[test]
+    fn damaged_ranks_are_reported_and_set_aside() {
+        let storage = tempfile::tempdir().unwrap();
+        let storage = storage.path();
+        open(storage).save().unwrap();
+        open(storage);
+        assert_eq!(faults::lost(storage), None);
+        fs::write(storage.join("copies/ranks.1"), "junk").unwrap();
+        open(storage);
+        assert!(faults::lost(storage).unwrap().contains("ranks.1"));
+        assert!(storage.join("copies/ranks.unusable").exists());
+    }
+
+    #[test]
+    fn failed_copy_is_reported_until_a_copy_is_saved() {
+        let storage = tempfile::tempdir().unwrap();
+        let storage = storage.path();
+        let excerpt = || Excerpt {
+            time: 1..2,
+            rank: Rank::LOWEST,
+            events: Vec::new(),
+            spans: Vec::new(),
+            incidents: Vec::new(),
+        };
+        let mut ledger = open(storage);
+        fs::write(storage.join("copies"), "").unwrap();
+        ledger.store(excerpt()).unwrap_err();
+        fs::remove_file(storage.join("copies")).unwrap();
+        ledger.save().unwrap();
+        assert!(faults::unsaved(storage).unwrap().ends_with("not saved: copies of the history"));
+        ledger.store(excerpt()).unwrap();
+        assert_eq!(faults::unsaved(storage), None);
+    }
 }
