@@ -67,12 +67,14 @@ pub async fn keep(
     let owner = Owner::new(membership);
     let reader = owner.clone();
     let reading = Saver::open(FILE, folder, move |folder| read(&folder.join(FILE.name), &reader));
-    reading.wait().await.keep(KeptIdentity { identity, owner })
+    reading.wait().await.keep(KeptIdentity { identity, owner, saved: None })
 }
 
 struct KeptIdentity {
     identity: Arc<ClusterIdentity>,
     owner: Owner,
+    /// What this run has saved last.
+    saved: Option<Identity>,
 }
 
 impl heartprobe_storage::Owner for KeptIdentity {
@@ -84,8 +86,12 @@ impl heartprobe_storage::Owner for KeptIdentity {
     }
 
     fn save(&mut self, folder: &Path, _is_last: bool) -> io::Result<()> {
-        let saved = Saved { identity: self.identity.get(), owner: self.owner.clone() };
-        write(&folder.join(FILE.name), &saved)
+        let identity = self.identity.get();
+        if self.saved != Some(identity) {
+            write(&folder.join(FILE.name), &Saved { identity, owner: self.owner.clone() })?;
+            self.saved = Some(identity);
+        }
+        Ok(())
     }
 
     fn pause(&self, _took: Duration) -> Duration {
@@ -135,6 +141,19 @@ mod tests {
         assert!(!is_kept(owner(Some(1), ""), owner(Some(2), "")));
         assert!(!is_kept(owner(None, "b c"), owner(None, "")));
         assert!(!is_kept(owner(None, "b c"), owner(None, "x y")));
+    }
+
+    #[tokio::test]
+    async fn same_identity_is_not_rewritten_on_a_mount_with_fixed_modes() {
+        use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+
+        let folder = tempfile::tempdir().unwrap();
+        let saver = keep(Arc::default(), None, folder.path()).await;
+        assert_eq!(saver.confirm(Duration::from_mins(1)).await, None);
+        let file = fs::File::open(folder.path().join(FILE.name)).unwrap();
+        file.set_permissions(fs::Permissions::from_mode(0o755)).unwrap();
+        saver.close().await;
+        assert_eq!(file.metadata().unwrap().nlink(), 1);
     }
 
     #[tokio::test]
