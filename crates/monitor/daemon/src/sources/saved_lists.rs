@@ -53,11 +53,10 @@ impl SavedLists {
     /// Returns what a file or a server listed when it was valid last; `None`: nothing is known. Damage is reported.
     pub fn read(&self, source: &TargetSource, list: &Path) -> Option<Listing> {
         let file = self.folder.join(list_name(source, list));
-        let text = fs::read(&file).ok()?;
+        let text = read_if_present(&file)?;
         let listing = source.read(list, &Ok(text.into())).ok();
-        if listing.is_none() && faults::report_loss(&file, FOLDER.content) {
-            let path = file.display();
-            tracing::warn!(%path, "{path} is damaged: {}", FOLDER.loss);
+        if listing.is_none() {
+            report_loss(&file, "is damaged");
         }
         listing
     }
@@ -102,7 +101,7 @@ impl SavedLists {
         source: &TargetSource,
         empty: impl Iterator<Item = &'a PathBuf>,
     ) -> EmptiedLists {
-        let json = fs::read(self.folder.join(emptied_name(source))).unwrap_or_default();
+        let json = read_if_present(&self.folder.join(emptied_name(source))).unwrap_or_default();
         let lists = serde_json::from_slice(&json);
         let mut lists = lists.unwrap_or_else(|_| self.infer_emptied(source, empty));
         compat::rename_web_list(&mut lists, source);
@@ -201,6 +200,25 @@ impl Owner for ListChanges {
     }
 }
 
+/// Reads a file, and reports one that exists but cannot be read.
+fn read_if_present(file: &Path) -> Option<Vec<u8>> {
+    file.symlink_metadata().ok()?;
+    match fs::read(file) {
+        Ok(content) => return Some(content),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+        Err(error) => report_loss(file, &format!("cannot be read ({error})")),
+    }
+    None
+}
+
+/// The file is not set aside, because the saver may have replaced it with a valid list meanwhile.
+fn report_loss(file: &Path, fault: &str) {
+    if faults::report_loss(file, FOLDER.content) {
+        let path = file.display();
+        tracing::warn!(%path, "{path} {fault}: {}", FOLDER.loss);
+    }
+}
+
 fn source_name(source: &TargetSource) -> String {
     hash(&source.id())
 }
@@ -218,4 +236,15 @@ fn hash(text: &str) -> String {
     let mut hash = [0; 16];
     hash.copy_from_slice(&digest(&SHA256, text.as_bytes()).as_ref()[..16]);
     format!("{:032x}", u128::from_be_bytes(hash))
+}
+
+#[test]
+fn unreadable_list_is_a_loss_and_a_missing_one_is_not() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("list.json");
+    assert_eq!(read_if_present(&file), None);
+    assert_eq!(faults::lost(folder.path()), None);
+    fs::create_dir(&file).unwrap();
+    assert_eq!(read_if_present(&file), None);
+    assert!(faults::lost(folder.path()).unwrap().contains("target lists"));
 }
