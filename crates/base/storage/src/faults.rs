@@ -102,7 +102,7 @@ impl WriteStatus {
     }
 
     /// Notes that an access to the disk begins, which the next result ends.
-    pub(crate) fn begin(&self) {
+    pub fn begin(&self) {
         lock(&self.writer).busy_since = Some(Instant::now());
     }
 

@@ -182,6 +182,7 @@ impl Recorder {
 
     /// Records changes until the history is closed.
     async fn record(&mut self) -> io::Result<()> {
+        self.status.begin();
         let folder = self.folder.clone();
         let clock = &self.board.clock;
         let (mut writer, known_until) =
@@ -216,7 +217,9 @@ impl Recorder {
             if self.closed.has_changed().is_err() && missing.is_none() {
                 return Ok(());
             }
-            match self.next(&mut backlog, writer.is_synced()).await? {
+            let next = self.next(&mut backlog, writer.is_synced()).await?;
+            self.status.begin();
+            match next {
                 Next::Records(records) => writer.write(&records)?,
                 Next::Gap(since) => {
                     backlog.restart();

@@ -71,6 +71,7 @@ async fn keep(kind: SpanKind, live: &Live, events: &HistoryFolder) {
         let most = events.most / 2;
         let known = board.membership.load_full();
         let now = board.clock.read().steady();
+        status.begin();
         let written = threads::run(move || {
             match before
                 .and_then(|before| present.record_changes((&before, &known), &folder, most, now))
