@@ -36,7 +36,7 @@ use super::{
 };
 use crate::unwatched::Unwatched;
 
-/// How long after the start old outages wait for the maintenance windows of the last run.
+/// How long after the start old outages and findings wait for the stored maintenance windows.
 const MAX_WAIT_FOR_WINDOWS: Duration = Duration::from_mins(2);
 
 /// Added to the detection time before a host that stays `critical` counts as kept alive by other evidence.
@@ -132,13 +132,18 @@ impl<'a> LiveView<'a> {
         self.overview.own.age(verdict.since()).min(self.uptime)
     }
 
+    fn awaits_windows(&self) -> bool {
+        self.live.observed.probers.age() < MAX_WAIT_FOR_WINDOWS && self.live.maintenance.is_unread()
+    }
+
     /// Returns whether a host has been failing since before the start, while the disk has yet to
     /// return the maintenance windows. Newer outages do not wait, or a dead disk would hide them.
     fn may_be_in_unread_window(&self, host: TargetIndex, verdict: Verdict) -> bool {
         let running = self.live.observed.probers.age();
-        running < MAX_WAIT_FOR_WINDOWS
-            && self.live.maintenance.is_unread()
-            && (!self.has_ever_answered(host)
+        // The count of pongs would include those of the last run.
+        let has_answered = || self.overview.reading(host).is_some_and(|host| host.rtt().is_some());
+        self.awaits_windows()
+            && (!has_answered()
                 || self.overview.own.age(verdict.since()) + Duration::from_secs(1) >= running)
     }
 
@@ -255,11 +260,16 @@ impl FleetView for LiveView<'_> {
     fn findings(&self) -> Vec<Finding> {
         let unwatched = self.unwatched.findings(self.live, &self.overview, self.time);
         let extensions = self.live.extensions.all();
-        extensions
-            .iter()
-            .flat_map(|extension| extension.findings(self, self.time))
-            .chain(unwatched)
-            .collect()
+        let awaits_windows = self.awaits_windows();
+        let mut findings = Vec::new();
+        for mut finding in
+            extensions.iter().flat_map(|extension| extension.findings(self, self.time))
+        {
+            finding.is_explained |= awaits_windows && finding.kind != IncidentKind::Unwatched;
+            findings.push(finding);
+        }
+        findings.extend(unwatched);
+        findings
     }
 
     fn lacks_findings_before(&self, kind: IncidentKind) -> Option<u64> {
