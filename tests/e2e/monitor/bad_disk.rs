@@ -15,7 +15,7 @@ use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng, seq::SliceRandom as _}
 use rustix::process::Signal;
 
 use super::stored_site::{
-    DEAD, LATER, Mount, Site, SlowFiles, WITHIN, ZOMBIE, open_ids, replaced_files_in, run,
+    DEAD, LATER, Mount, Site, SlowFiles, WITHIN, ZOMBIE, files_in, open_ids, replaced_files_in, run,
 };
 use crate::hosts::jobs::until_job;
 
@@ -80,7 +80,8 @@ fn play(seed: u64, fault: &str, error: &str) {
     let (site, daemon) = Site::start_by(program, storage, &net, &group);
     outlast_failed_writes(&site, &daemon, error);
     let daemon = outlast_slow_reads(&site, daemon, &mut random);
-    outlast_damage(&site, daemon, &mut random);
+    let daemon = outlast_damage(&site, daemon, &mut random);
+    outlast_damaged_records_and_lists(&site, daemon, &list);
 }
 
 fn serve_tls(net: &Net, folder: &Path) -> Process {
@@ -168,7 +169,11 @@ fn outlast_slow_reads<'net>(
 }
 
 /// Each damaged file is reported and kept, and nothing counts as recovered.
-fn outlast_damage(site: &Site<'_>, daemon: Daemon<'_>, random: &mut SmallRng) {
+fn outlast_damage<'net>(
+    site: &Site<'_>,
+    daemon: Daemon<'net>,
+    random: &mut SmallRng,
+) -> Daemon<'net> {
     let mut files = Vec::new();
     let daemon = daemon.restart_unready(Signal::TERM, || {
         files = replaced_files_in(&site.storage);
@@ -206,4 +211,31 @@ fn outlast_damage(site: &Site<'_>, daemon: Daemon<'_>, random: &mut SmallRng) {
     assert_eq!(site.messages_with("never answered"), [""; 0]);
     let recoveries = site.messages_with("to=up");
     assert!(recoveries.iter().all(|message| message.contains("=storage")), "{recoveries:?}");
+    daemon
+}
+
+/// These get a run of their own, because the text of a warning has no room for all state.
+fn outlast_damaged_records_and_lists(site: &Site<'_>, daemon: Daemon<'_>, list: &Path) {
+    let storage = &site.storage;
+    let daemon = daemon.restart_unready(Signal::TERM, || {
+        let events = files_in(&storage.join("events")).into_iter().max().unwrap();
+        let first_end = fs::read(&events).unwrap().iter().position(|&byte| byte == 0).unwrap();
+        let events = fs::File::options().write(true).open(events).unwrap();
+        events.set_len(first_end as u64 + 4).unwrap();
+        let mut files = files_in(&storage.join("lists"));
+        files.retain(|file| file.extension().is_some_and(|suffix| suffix == "json"));
+        files.extend(["roster/members.1", "incidents/ended.jsonl"].map(|name| storage.join(name)));
+        for file in files {
+            let mut content = fs::read(&file).unwrap();
+            content[..16].fill(1);
+            fs::write(file, content).unwrap();
+        }
+        // A saved list is read only if its source fails.
+        fs::write(list, "[{").unwrap();
+    });
+    let parts =
+        ["events and outages", "removed hosts", "ended incidents", "target lists", ": 4 files"];
+    site.until(&daemon, "the warning about four files", || {
+        warning(&daemon).is_some_and(|text| parts.iter().all(|part| text.contains(part)))
+    });
 }

@@ -94,6 +94,47 @@ fn late_incidents_end_in_the_history_and_a_host_in_maintenance_does_not_page() {
 }
 
 #[test]
+fn host_and_job_in_an_unread_window_do_not_page_after_a_clean_restart() {
+    require_root!();
+    let net = Net::new();
+    let (site, daemon) = Site::start(&net);
+    site.run_job("true");
+    site.until(&daemon, "the job's page ends", || site.outage_pages().len() == 4);
+    site.command(&format!("maintenance add {LATER} --for 1h --reason work"));
+    site.command("maintenance add job_name=backup --for 1h --reason work");
+    assert!(daemon.json("maintenance").to_string().contains("backup"));
+
+    let mut slow = SlowFiles::default();
+    let daemon = daemon.restart_unready(Signal::TERM, || {
+        slow = SlowFiles::new([site.storage.join("maintenance.json")]);
+        site.later.now(silent());
+    });
+    daemon.until("its death", WITHIN, |scrape| scrape.state(LATER) == Some(State::Dead));
+    site.run_job("false");
+    let has_paged = || site.outage_pages().len() > 4;
+    assert!(!eventually(Duration::from_secs(15), has_paged), "{:?}", site.lines("messages"));
+    slow.answer();
+    assert!(!eventually(Duration::from_secs(5), has_paged), "{:?}", site.lines("messages"));
+}
+
+#[test]
+fn warning_names_events_and_a_roster_that_hang() {
+    require_root!();
+    let net = Net::new();
+    let (site, daemon) = Site::start(&net);
+    let daemon = daemon.restart_unready(Signal::TERM, || {
+        SlowFiles::new(
+            ["events", "roster"].iter().flat_map(|name| files_in(&site.storage.join(name))),
+        );
+    });
+    let is_named = || {
+        let warnings = site.messages_with("not saved:");
+        warnings.iter().any(|text| text.contains("events") && text.contains("roster"))
+    };
+    assert!(eventually(2 * WITHIN, is_named), "{:?}\n{}", site.lines("messages"), daemon.log());
+}
+
+#[test]
 fn page_of_a_job_stays_open_while_only_the_jobs_are_unread() {
     require_root!();
     let net = Net::new();
