@@ -463,9 +463,15 @@ fn tally(headline: &Headline) -> Option<String> {
     };
     let verb = if down == 1 { "is" } else { "are" };
     let part = format!("{} of {}", number(down), hosts(total));
+    // The total of a wider scope includes dead hosts that lack the service.
+    let is_within_group = match &headline.scope {
+        IncidentScope::Target(_) => true,
+        IncidentScope::Labels(labels) => labels.iter().any(|(name, _)| name == "group"),
+        _ => false,
+    };
     // A host whose service has failed may still do its main work.
     Some(match (headline.kind, &headline.service) {
-        (IncidentKind::Service, Some(service)) => {
+        (IncidentKind::Service, Some(service)) if is_within_group => {
             format!("{place}, {service} is down on {part} now")
         }
         (IncidentKind::Service | IncidentKind::Zombie, _) => {

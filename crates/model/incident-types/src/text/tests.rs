@@ -81,3 +81,16 @@ fn subject_names_the_host_and_the_service() {
         ["web/web-5", "app on web/web-5", "web/a/b", "service=app", "rack=r7"]
     );
 }
+
+#[test]
+fn total_names_the_service_only_within_a_group() {
+    let total = |label| {
+        let scope = IncidentScope::label(label, "a");
+        let mut headline = Headline::draft(IncidentKind::Service, scope, Severity::Critical, 0, 0);
+        headline.service = Some("app".into());
+        headline.add_total(5, 20);
+        tally(&headline).unwrap()
+    };
+    assert_eq!(total("group"), "in total, app is down on 5 of 20 hosts now");
+    assert_eq!(total("rack"), "in total, 5 of 20 hosts are affected now");
+}
