@@ -64,9 +64,14 @@ impl ServiceHistory {
     /// Applies the addition of a service that was new at the monitor's start. A copy from a peer
     /// that was running meanwhile may have added it already.
     pub fn add_at_start(&mut self, host: u32, change: StateChange, gaps: &[Range<u64>]) {
-        if !self.timelines.contains(host) || self.timelines.get_mut(host).removed().is_some() {
-            self.change(host, change, None, gaps);
+        if self.timelines.contains(host) {
+            let timeline = self.timelines.get_mut(host);
+            remove_at_stop(timeline, gaps, change.at);
+            if timeline.removed().is_none() {
+                return;
+            }
         }
+        self.change(host, change, None, gaps);
     }
 
     /// Returns the cause of the service's last change on a host.
@@ -93,17 +98,25 @@ impl ServiceHistory {
     pub fn timeline(&self, host: u32, now: u64, gaps: &[Range<u64>]) -> StateTimeline {
         let mut timeline = self.timelines.get(host);
         let state = self.states.get(&host);
-        if state.is_none() && timeline.removed().is_none() {
-            // Without an event of its removal, it left while the monitor was stopped.
-            let stop = gaps.iter().position(|gap| gap.start >= timeline.last_change());
-            if let Some(stop) = stop {
-                let removal =
-                    StateChange { at: gaps[stop].start, from: Some(State::Up), to: None, cause: 0 };
-                timeline.change(removal, &gaps[..stop]);
-            }
+        if state.is_none() {
+            remove_at_stop(&mut timeline, gaps, u64::MAX);
         }
         timeline.end(state.copied().unwrap_or(State::Up), now, gaps);
         timeline
+    }
+}
+
+/// Removes a service that was gone before `missed`, unless an event has removed it. It left while
+/// the monitor was stopped, and the first stop after its last change is taken for that one.
+fn remove_at_stop(timeline: &mut StateTimeline, gaps: &[Range<u64>], missed: u64) {
+    let last = timeline.last_change();
+    if timeline.removed().is_none()
+        && let Some(stop) = gaps.iter().position(|gap| gap.start >= last && gap.end > last)
+        && gaps[stop].end < missed
+    {
+        let at = gaps[stop].start;
+        timeline
+            .change(StateChange { at, from: Some(State::Up), to: None, cause: 0 }, &gaps[..stop]);
     }
 }
 

@@ -151,3 +151,23 @@ fn service_that_left_while_the_monitor_was_stopped_counts_until_the_stop() {
     let rows = report(vec![api(100, "c", State::Up, State::Dead), restart]);
     assert_eq!(rows[2], ("c".into(), [100, 200, 0]));
 }
+
+#[test]
+fn service_that_left_in_one_stop_and_returned_in_another_does_not_count_between() {
+    let restart = |second: u64| {
+        let at = START + 1_000 * second;
+        Record::Start { at, known_until: at - 100_000 }
+    };
+    let mut added = event(800, "a", Some("api"), [None, Some(State::Pending)], &Cause::NoResult);
+    if let Record::Event(event) = &mut added {
+        event.id = 0;
+    }
+    let rows = report(vec![
+        api(100, "a", State::Up, State::Dead),
+        api(150, "a", State::Dead, State::Up),
+        restart(300),
+        restart(800),
+        added,
+    ]);
+    assert_eq!(rows[0], ("a".into(), [350, 50, 0]));
+}
