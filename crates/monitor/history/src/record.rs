@@ -181,7 +181,10 @@ impl PastEvent {
             (State::Unknown, PingsUnsent | BeatsUnheard | NameUnresolved | TooFewJudge) => {
                 Some(LapseKind::Unreachable)
             }
-            (State::Critical, RestartAnnounced) => Some(LapseKind::Restart),
+            (State::Critical, RestartAnnounced) if self.facts.checks.is_empty() => {
+                Some(LapseKind::Restart)
+            }
+            (State::Critical, RestartAnnounced) => Some(LapseKind::Crash),
             _ => None,
         }
     }

@@ -18,6 +18,8 @@ pub enum LapseKind {
     Unreachable,
     /// The host is in an announced restart.
     Restart,
+    /// The restart was announced because a check had failed. It has no allowance.
+    Crash,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -41,6 +43,7 @@ pub(super) fn beyond_allowance(lapses: &[Lapse]) -> impl Iterator<Item = &Lapse>
         series.iter().filter(move |one| match one.kind {
             LapseKind::Unreachable => total > UNREACHABLE_ALLOWANCE,
             LapseKind::Restart => is_loop && total > RESTART_ALLOWANCE,
+            LapseKind::Crash => true,
         })
     })
 }
