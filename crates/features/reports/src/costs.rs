@@ -44,9 +44,11 @@ pub(super) fn failed_services(incident: &Incident) -> Vec<&str> {
 }
 
 /// Returns the incidents that name each host.
-fn by_member(outages: &[Arc<Incident>]) -> HashMap<&TargetId, Vec<&Incident>> {
+fn by_member<'a>(
+    incidents: impl Iterator<Item = &'a Arc<Incident>>,
+) -> HashMap<&'a TargetId, Vec<&'a Incident>> {
     let mut found = HashMap::<_, Vec<&Incident>>::new();
-    for incident in outages {
+    for incident in incidents {
         for member in &incident.members {
             found.entry(member).or_default().push(incident);
         }
@@ -54,15 +56,25 @@ fn by_member(outages: &[Arc<Incident>]) -> HashMap<&TargetId, Vec<&Incident>> {
     found
 }
 
+/// Returns whether `next` is a later incident about the fault of an `earlier` one.
+fn succeeds(next: &Incident, earlier: &Incident) -> bool {
+    let services = failed_services(earlier);
+    let is_same_fault =
+        services.is_empty() || failed_services(next).iter().any(|name| services.contains(name));
+    is_same_fault && next.headline.opened > earlier.headline.opened
+}
+
 /// Returns when the next of a host's `incidents` takes over the fault of an earlier one.
 fn takeover(earlier: &Incident, incidents: &[&Incident]) -> u64 {
-    let services = failed_services(earlier);
-    let successors = incidents.iter().filter(|next| {
-        let is_same_fault =
-            services.is_empty() || failed_services(next).iter().any(|name| services.contains(name));
-        is_same_fault && next.headline.opened > earlier.headline.opened
-    });
+    let successors = incidents.iter().filter(|next| succeeds(next, earlier));
     successors.map(|next| next.headline.since).min().unwrap_or(u64::MAX)
+}
+
+/// Returns the last of a host's `silenced` incidents whose fault `next` takes over.
+fn predecessor<'a>(next: &Incident, silenced: &[&'a Incident]) -> Option<&'a Incident> {
+    let closed = silenced.iter().filter(|earlier| period(earlier).end <= next.headline.opened);
+    let same_fault = closed.filter(|earlier| succeeds(next, earlier));
+    same_fault.max_by_key(|earlier| earlier.headline.opened).copied()
 }
 
 /// Ranks outages by the downtime that they caused. Only the targets with a number in `down` count.
@@ -71,20 +83,24 @@ pub(super) fn rank<'a>(
     down: &HashSet<u32>,
     history: &FleetHistory,
 ) -> Vec<(f64, &'a Incident)> {
-    let incidents_of = LazyCell::new(|| by_member(outages));
-    let cost = |incident: &Incident| {
+    let incidents_of = LazyCell::new(|| by_member(outages.iter()));
+    let silenced_of = by_member(outages.iter().filter(|incident| incident.withdrawn > 0));
+    let part = |incident: &'a Incident, member: &TargetId| {
         let time = period(incident);
-        let services = failed_services(incident);
+        // A silence closes an incident, but its outage goes on.
+        let latest_end = match incident.withdrawn {
+            0 => time.end,
+            _ => takeover(incident, &incidents_of[member]).max(time.end),
+        };
+        IncidentPart { time, latest_end, services: failed_services(incident) }
+    };
+    let cost = |incident: &'a Incident| {
         let downtime = |member: &TargetId| {
             let number = history.numbers().get(&member.group, &member.target);
             let number = number.filter(|number| down.contains(number))?;
-            // A silence closes an incident, but its outage goes on.
-            let latest_end = match incident.withdrawn {
-                0 => time.end,
-                _ => takeover(incident, &incidents_of[member]).max(time.end),
-            };
-            let part = IncidentPart { time: time.clone(), latest_end, services: &services };
-            Some(history.downtime(number, &part))
+            let earlier = silenced_of.get(member).and_then(|all| predecessor(incident, all));
+            let earlier = earlier.map(|earlier| part(earlier, member));
+            Some(history.downtime(number, &part(incident, member), earlier.as_ref()))
         };
         let sum: u64 = incident.members.iter().filter_map(downtime).sum();
         // A large incident names only its first members.
@@ -129,4 +145,44 @@ pub(super) fn count_by<'a>(
         }
     }
     move |value: &str| counts.get(value).filter(|_| is_certain).map_or(0, |count| *count)
+}
+
+#[cfg(test)]
+mod tests {
+    use heartprobe_incident_types::{Headline, Severity};
+
+    use super::*;
+
+    /// Returns an incident of a service, or else of hosts.
+    fn incident(service: Option<&str>, [since, opened, ended]: [u64; 3]) -> Incident {
+        let kind = if service.is_some() { IncidentKind::Service } else { IncidentKind::Down };
+        Incident::new(Headline {
+            since,
+            opened,
+            ended: Some(ended),
+            service: service.map(Into::into),
+            ..Headline::draft(kind, IncidentScope::Fleet, Severity::Critical, 0, 0)
+        })
+    }
+
+    #[test]
+    fn only_a_later_incident_of_the_same_fault_takes_over() {
+        let app = incident(Some("app"), [10, 12, 20]);
+        let cache = incident(Some("cache"), [30, 32, 40]);
+        let host = incident(None, [42, 44, 46]);
+        let app_again = incident(Some("app"), [50, 52, 60]);
+        let app_last = incident(Some("app"), [70, 72, 80]);
+        let all = [&app, &cache, &host, &app_again, &app_last];
+        assert_eq!(all.map(|one| takeover(one, &all)), [50, u64::MAX, 50, 70, u64::MAX]);
+
+        let since = |next| predecessor(next, &[&app, &app_again]).map(|one| one.headline.since);
+        assert_eq!(all.map(since), [None, None, None, Some(10), Some(50)]);
+    }
+
+    #[test]
+    fn incident_that_is_still_open_has_no_successor() {
+        let rack = incident(None, [10, 12, 100]);
+        let app = incident(Some("app"), [30, 32, 40]);
+        assert!(predecessor(&app, &[&rack]).is_none());
+    }
 }

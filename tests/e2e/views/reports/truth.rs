@@ -40,12 +40,13 @@ fn last_absence(daemon: &Daemon<'_>, service: Option<&str>) -> f64 {
     end.duration_since(start).unwrap().as_secs_f64()
 }
 
-/// Returns the cost of the incident of a service, if the report lists one.
-fn cost(daemon: &Daemon<'_>, service: &str) -> Option<f64> {
+/// Returns the costs of the incidents of a service that the report lists.
+fn costs(daemon: &Daemon<'_>, service: &str) -> Vec<f64> {
     let report = json(daemon, "report");
     let scope = format!("service=test/{HOST}/{service}");
     let is_of_service = |row: &&Value| row["incident"]["scope"] == scope;
-    report["incidents"].as_array()?.iter().find(is_of_service)?["host_seconds"].as_f64()
+    let rows = report["incidents"].as_array().into_iter().flatten().filter(is_of_service);
+    rows.map(|row| row["host_seconds"].as_f64().unwrap()).collect()
 }
 
 #[track_caller]
@@ -99,7 +100,7 @@ fn reports_and_archive_count_what_happened() {
 
     // The outage of `cache` lies within that of `app`.
     let until_cost = |daemon: &Daemon<'_>, service| {
-        assert!(eventually(WITHIN, || cost(daemon, service).is_some()), "{}", daemon.log());
+        assert!(eventually(WITHIN, || !costs(daemon, service).is_empty()), "{}", daemon.log());
     };
     set("app", false);
     until_cost(&daemon, "app");
@@ -109,12 +110,20 @@ fn reports_and_archive_count_what_happened() {
     set("cache", true);
     daemon.until("cache is up", WITHIN, |now| now.service_state(HOST, "cache") == Some(State::Up));
     daemon.until_events_are_saved();
-    assert_near(cost(&daemon, "cache").unwrap(), last_absence(&daemon, Some("cache")));
+    assert_near(costs(&daemon, "cache")[0], last_absence(&daemon, Some("cache")));
+
+    // A silence closes the incident. When the silence ends, a second one takes over the outage.
+    let silence = |closed: usize| {
+        printed(&net.monitor, &format!("maintenance add {HOST} --until-up --reason known"));
+        let has_closed = || daemon.log().matches("not recovered").count() >= closed;
+        assert!(eventually(WITHIN, has_closed), "{}", daemon.log());
+    };
+    silence(1);
+    printed(&net.monitor, &format!("maintenance end {HOST}"));
+    assert!(eventually(WITHIN, || costs(&daemon, "app").len() == 2), "{}", daemon.log());
 
     // A silence changes no figure, and a restart of the monitor loses no reason.
-    let silenced =
-        printed(&net.monitor, &format!("maintenance add {HOST} --until-up --reason known"));
-    assert!(silenced.contains("known"), "{silenced}");
+    silence(2);
     let [_, down_before, _] = times(&daemon, "");
     let daemon = daemon.restart(Signal::TERM);
     daemon.until_events_are_saved();
@@ -125,7 +134,7 @@ fn reports_and_archive_count_what_happened() {
     let [_, down, maintenance] = times(&daemon, "");
     assert!(down > 2.0 * down_before && maintenance == 0.0, "{down} s and {maintenance} s");
     assert_near(times(&daemon, "service=cache")[2], 0.0);
-    assert!(cost(&daemon, "app") > Some(2.0 * down_before), "{:?}", cost(&daemon, "app"));
+    assert_near(costs(&daemon, "app").iter().sum(), down.min(times(&daemon, "service=app")[1]));
     let report = printed(&net.monitor, "report");
     assert!(
         json(&daemon, "report")["targets"][0].to_string().contains("exited with 1"),
@@ -135,6 +144,7 @@ fn reports_and_archive_count_what_happened() {
     // An announced restart is maintenance.
     agent.process.signal(Signal::TERM);
     daemon.until_state(HOST, State::Critical);
+    let services = services.replace("name: app,", "name: app, on_failure: {command: ['true']},");
     let agent = agent.restart(&net, &services);
     until_up(&daemon, &ALL, &agent);
     daemon.until_events_are_saved();
@@ -143,7 +153,20 @@ fn reports_and_archive_count_what_happened() {
     assert_near(times(&daemon, "")[2], restart);
     assert_near(times(&daemon, "service=app")[2], last_absence(&daemon, Some("app")));
 
-    // So is a timed window. The archive gets the same figures for the past.
+    // A restart after a failed check is downtime of the service.
+    let [_, app_down, app_maintenance] = times(&daemon, "service=app");
+    set("app", false);
+    daemon.until("app restarts", WITHIN, |now| {
+        now.service_state(HOST, "app") == Some(State::Critical)
+    });
+    until_up_for(&daemon, "cache", 1.0);
+    set("app", true);
+    until_up(&daemon, &ALL, &agent);
+    daemon.until_events_are_saved();
+    assert_near(times(&daemon, "service=app")[2], app_maintenance);
+    assert_near(times(&daemon, "service=app")[1], app_down + last_absence(&daemon, Some("app")));
+
+    // A timed window is maintenance. The archive gets the same figures for the past.
     printed(&net.monitor, &format!("maintenance add {HOST} --for 2s --reason work"));
     assert!(eventually(WITHIN, || times(&daemon, "")[2] > restart + 1.0));
     until_up_for(&daemon, "app", 1.0);

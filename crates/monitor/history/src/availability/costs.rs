@@ -19,18 +19,38 @@ pub struct IncidentPart<'a> {
     /// An outage that outlasts the incident counts for it until this time at most.
     pub latest_end: u64,
     /// The services that failed; empty if the incident is about the whole host.
-    pub services: &'a [&'a str],
+    pub services: Vec<&'a str>,
 }
 
 impl FleetHistory {
-    /// Returns for how long a target was down because of an incident, ms.
-    pub fn downtime(&self, number: u32, incident: &IncidentPart<'_>) -> u64 {
+    /// Returns for how long a target was down because of an incident, ms. The time that counts for
+    /// its `predecessor` is left out.
+    pub fn downtime(
+        &self,
+        number: u32,
+        incident: &IncidentPart<'_>,
+        predecessor: Option<&IncidentPart<'_>>,
+    ) -> u64 {
+        let (timeline, maintenance) = self.timeline_of(number, State::Up);
+        let taken = predecessor.map_or(0, |earlier| self.charged(number, &timeline, earlier).0.end);
+        let (time, outages) = self.charged(number, &timeline, incident);
+        let start = time.start.max(taken).min(time.end);
+        let counter = timeline.counter(&self.coverage, &maintenance, self.roster_begun());
+        outages.within(start..time.end).map(|outage| counter.count(&outage).down).sum()
+    }
+
+    /// Returns the time in which a target counts for an incident, and all outages of its fault.
+    fn charged(
+        &self,
+        number: u32,
+        timeline: &StateTimeline,
+        incident: &IncidentPart<'_>,
+    ) -> (Range<u64>, TimeSet) {
         let time = self.epochs.steady(&incident.time, &self.recorded);
         let latest =
             self.epochs.steady(&(incident.time.start..incident.latest_end), &self.recorded);
-        let (timeline, maintenance) = self.timeline_of(number, State::Up);
-        let services = self.blamed_timelines(number, incident.services);
-        let blamed = if services.is_empty() { std::slice::from_ref(&timeline) } else { &services };
+        let services = self.blamed_timelines(number, &incident.services);
+        let blamed = if services.is_empty() { std::slice::from_ref(timeline) } else { &services };
         let outages = blamed.iter().flat_map(StateTimeline::outages);
 
         let leads = outages.clone().filter(|&(_, cause)| !self.is_earlier_fault(cause));
@@ -40,12 +60,22 @@ impl FleetHistory {
         let start = lead.map_or(time.start, |outage| outage.start.min(time.start));
 
         let recoveries = blamed.iter().filter_map(|timeline| timeline.end_of_outage(time.end));
-        let end = recoveries.fold(time.end, u64::max).min(latest.end);
+        let mut end = recoveries.fold(time.end, u64::max).min(latest.end);
+        if end > time.end && incident.services.is_empty() {
+            end = end.min(self.return_as_zombie(number, time.end));
+        }
         let end = end.min(self.member_until(number).unwrap_or(0));
+        (start..end, outages.map(|(time, _)| time).collect())
+    }
 
-        let outages: TimeSet = outages.map(|(time, _)| time).collect();
-        let counter = timeline.counter(&self.coverage, &maintenance, self.roster_begun());
-        outages.within(start..end).map(|outage| counter.count(&outage).down).sum()
+    /// Returns the first moment from `since` on at which a host was down only for its services.
+    fn return_as_zombie(&self, host: u32, since: u64) -> u64 {
+        // The report of a service needs the host's own timeline too.
+        let mut timeline = self.timelines.get(host);
+        timeline.end(State::Up, self.now, &self.gaps);
+        let later = timeline.outages().filter(|(time, _)| time.end > since);
+        let faults = later.filter(|&(_, cause)| self.cause(cause).facts.kind.is_of_services());
+        faults.map(|(time, _)| time.start.max(since)).min().unwrap_or(u64::MAX)
     }
 
     /// Returns the timelines of those of the `services` that have events on a host.

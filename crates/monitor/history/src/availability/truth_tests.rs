@@ -275,9 +275,16 @@ impl Monitor {
 
     /// Returns the seconds that an incident of these `services` costs.
     fn cost(&self, services: &[&str], seconds: Range<usize>, latest_end: usize) -> u64 {
-        let time_open = time(seconds.start)..time(seconds.end);
-        let part = IncidentPart { time: time_open, latest_end: time(latest_end), services };
-        self.history(None, &(0..1_000)).downtime(0, &part) / 1_000
+        let part = part(services, seconds, latest_end);
+        self.history(None, &(0..1_000)).downtime(0, &part, None) / 1_000
+    }
+}
+
+fn part<'a>(services: &[&'a str], seconds: Range<usize>, latest_end: usize) -> IncidentPart<'a> {
+    IncidentPart {
+        time: time(seconds.start)..time(seconds.end),
+        latest_end: time(latest_end),
+        services: services.to_vec(),
     }
 }
 
@@ -365,6 +372,54 @@ fn silenced_incident_costs_its_whole_outage_but_no_later_one() {
     let monitor = Monitor::new(&story(&events, 80));
     assert_eq!(monitor.cost(&[], 10..20, 1_000), 45);
     assert_eq!(monitor.cost(&[], 10..20, 25), 15);
+}
+
+#[test]
+fn silenced_incident_of_a_host_ends_when_the_host_returns_with_a_dead_service() {
+    let events =
+        [(5, Step::Fail(APP)), (10, Step::Power), (20, Step::Silence(None)), (60, Step::Power)];
+    let monitor = Monitor::new(&story(&events, 200));
+    assert_eq!(monitor.cost(&[], 10..20, 1_000), 50);
+    assert_eq!(monitor.cost(&[], 10..70, 1_000), 60);
+    assert_eq!(monitor.cost(&["app"], 5..20, 1_000), 195);
+    let of_app = monitor.history(Some(APP), &(0..200));
+    assert_eq!(of_app.downtime(0, &part(&[], 5..20, 1_000), None), 55_000);
+}
+
+#[test]
+fn successor_of_a_silenced_incident_costs_only_the_rest() {
+    let events = [(10, Step::Power), (100, Step::Power), (110, Step::Power), (130, Step::Power)];
+    let history = Monitor::new(&story(&events, 140)).history(None, &(0..140));
+    let costs = |latest_end, successor: Range<usize>| {
+        let silenced = part(&[], 10..20, latest_end);
+        let successor = part(&[], successor.clone(), successor.end);
+        let first = history.downtime(0, &silenced, None);
+        [first, history.downtime(0, &successor, Some(&silenced))].map(|time| time / 1_000)
+    };
+    assert_eq!(costs(50, 50..100), [40, 50]);
+    // The successor is dated back to the start of the outage.
+    assert_eq!(costs(20, 10..100), [10, 80]);
+    // A new outage keeps the time before its incident.
+    assert_eq!(costs(115, 115..130), [90, 20]);
+}
+
+#[test]
+fn restart_after_a_failed_check_is_downtime_of_the_service() {
+    let events = [10, 20, 30, 35].map(|second| (second, Step::Restart));
+    let seconds = story(&events, 40);
+    let mut records = records(&seconds);
+    let failure = CheckFailure::new(CheckFailureKind::HttpStatus, 503, b"", b"");
+    for record in &mut records {
+        if let Record::Event(event) = record
+            && event.time == time(10)
+            && event.service.is_some()
+        {
+            event.facts.checks =
+                vec![FailedCheck { service: "app".into(), failure: failure.clone() }];
+        }
+    }
+    let monitor = Monitor::with_records(&seconds, &records);
+    assert_eq!(monitor.report(Some(APP), &(0..40)), [25, 10, 5]);
 }
 
 #[test]
