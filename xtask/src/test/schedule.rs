@@ -59,6 +59,7 @@ const FIRST: &[&str] = &[
     "e2e cluster::one_history::",
     "e2e releases::storage_",
     "e2e monitor::bad_disk::",
+    "e2e views::reports::truth::",
     "e2e monitor::unread_lists::",
     "e2e monitor::slow_disk::",
     "e2e cluster::shares::",

@@ -136,7 +136,7 @@ mod tests {
         bytes.extend(encode(&[event(4, "web", "ab", "")]));
         let hosts = ["a".into()];
         let expected = wanted.map(Skimmed::Record).into_iter().chain([Skimmed::Other(4)]);
-        assert_eq!(skim(&bytes, Some(&hosts)), Vec::from_iter(expected));
+        assert_eq!(skim(&bytes, Some(&hosts)), expected.collect::<Vec<_>>());
     }
 
     proptest! {
