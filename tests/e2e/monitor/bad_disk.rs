@@ -184,7 +184,7 @@ fn outlast_damage<'net>(
         files.retain(|file| !is_unread(file));
         for file in &files {
             let mut content = fs::read(file).unwrap();
-            // A crash can cut the files that are appended to, so that is no damage there.
+            // A crash can cut the files that are appended to, so a cut does not count as damage.
             let is_appended =
                 file.ends_with("hosts.register") || file.ends_with("action-steps.jsonl");
             match random.random_range(0..if is_appended { 1 } else { 4 }) {

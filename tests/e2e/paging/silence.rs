@@ -4,6 +4,7 @@ mod inventory;
 mod namesakes;
 
 use std::{
+    collections::BTreeSet,
     fs,
     io::{self, BufRead as _, BufReader, Read as _, Write as _},
     net::TcpStream,
@@ -319,7 +320,7 @@ fn every_frozen_thread_is_noticed() {
                     || name.starts_with("tokio")
             };
             let names = threads(daemon).into_iter().map(|(_, name)| name);
-            let names: Vec<_> = names.filter(|name| !is_spared(name)).collect();
+            let names: BTreeSet<_> = names.filter(|name| !is_spared(name)).collect();
             let _frozen: Vec<_> = names.iter().map(|name| Frozen::new(daemon, name)).collect();
             for name in &names {
                 daemon.until_logged_times(&format!("thread {name} has stalled"), 1, WITHIN);

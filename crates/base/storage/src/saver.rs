@@ -16,6 +16,7 @@ use std::{
 };
 
 use heartprobe_os::{
+    clock,
     hang::HangDetector,
     supervisor::{self, Duty},
     threads,
@@ -120,8 +121,7 @@ impl Saver {
         let slot = stored.clone();
         let thread = SaverThread { shared: shared.clone(), folder: folder.to_owned(), woken };
         let run = move || {
-            // The status reports a disk that hangs, so only a panic is left to the supervisor.
-            supervisor::idle_until(Moment(u64::MAX / 2));
+            begin_disk_access();
             let began = Instant::now();
             let content = read(&thread.folder);
             *lock(&slot) = Some(content);
@@ -252,6 +252,11 @@ impl Shared {
     }
 }
 
+/// The saver's status reports a disk that hangs, so the supervisor must not report it too.
+fn begin_disk_access() {
+    supervisor::idle_until(Moment(u64::MAX / 2));
+}
+
 struct SaverThread {
     shared: Arc<Shared>,
     folder: PathBuf,
@@ -280,6 +285,7 @@ impl SaverThread {
             let is_last = requests.is_last;
             let began = Instant::now();
             self.shared.status.begin();
+            begin_disk_access();
             let saved = owner.save(&self.folder, is_last);
             let is_saved = self.answer(requests, saved);
             if is_last || is_dropped {
@@ -287,6 +293,7 @@ impl SaverThread {
             }
             let least = if is_saved { Duration::ZERO } else { MIN_RETRY };
             let pause = owner.pause(began.elapsed()).clamp(least, MAX_PAUSE);
+            supervisor::idle_until(clock::monotonic() + pause);
             is_dropped =
                 threads::receive(&self.woken, pause) == Err(RecvTimeoutError::Disconnected);
         }
