@@ -1,8 +1,8 @@
 //! Repairs a file of events that does not end with a whole record.
 //!
-//! Records are synced within two seconds, so a crash or a power cut can spoil only the latest ones.
-//! That loss becomes a gap in the history. A longer loss is damage, and stays in the file as a
-//! broken record, so that reports name it.
+//! The time after the last intact record becomes a gap, because recoveries may be lost too. Records
+//! are synced within two seconds, so a crash or a power cut can spoil only the latest ones. A longer
+//! loss is damage, and stays in the file as a broken record, so that reports name it.
 
 use std::{
     fs::{self, File},
@@ -27,7 +27,7 @@ pub(super) fn repair(mut file: &File, path: &Path, begun: u64, marked: u64) -> i
     }
     let (length, latest) = intact_part(&mut bytes);
     let latest = latest.unwrap_or(begun).min(marked);
-    let known_until = if marked - latest <= UNSYNCED {
+    if marked - latest <= UNSYNCED {
         if length < bytes.len() {
             tracing::warn!(
                 "the last seconds of {} were lost in a crash or a power cut, so the history has a gap",
@@ -35,15 +35,13 @@ pub(super) fn repair(mut file: &File, path: &Path, begun: u64, marked: u64) -> i
             );
         }
         file.set_len(length as u64)?;
-        latest
     } else {
         Damage::found_at(path.to_owned(), "events and outages", length);
         // This keeps the broken record from spoiling the next one.
         file.write_all(&[0])?;
-        marked
-    };
-    file.set_modified(UNIX_EPOCH + Duration::from_millis(known_until))?;
-    Ok(known_until)
+    }
+    file.set_modified(UNIX_EPOCH + Duration::from_millis(latest))?;
+    Ok(latest)
 }
 
 /// Returns where the last intact record ends, and the latest time in any record.
@@ -106,11 +104,11 @@ mod tests {
     }
 
     #[test]
-    fn longer_loss_is_damage() {
+    fn longer_loss_is_also_damage() {
         for spoil in SPOILERS {
-            assert_eq!(reopen(60_000, spoil), (540_000, 9, true));
+            assert_eq!(reopen(60_000, spoil), (420_000, 9, true));
         }
-        assert_eq!(reopen(60_000, |bytes, _| bytes.clear()), (540_000, 1, true));
+        assert_eq!(reopen(60_000, |bytes, _| bytes.clear()), (0, 1, true));
         assert_eq!(reopen(60_000, |_, _| ()), (540_000, 11, false));
     }
 }
