@@ -20,7 +20,7 @@ const PINGS: &[&str] = &["prober", "publisher"];
 const PAGES: &[&str] = &[
     "planner",
     "incidents",
-    "incident-store",
+    "saver",
     "known-dead",
     "actions",
     "cluster",
