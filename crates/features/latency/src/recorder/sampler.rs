@@ -16,6 +16,7 @@ use heartprobe_live::{
     maintenance::TargetsInMaintenance, parent_windows::ParentWindows, snapshot::Live,
 };
 use heartprobe_rows::{Observed, packed_rtt::PackedRtt, recent_pings::PingResult};
+use heartprobe_verdicts::{cause::Cause, verdict::State};
 use probe_common::index::TargetIndex;
 
 use super::{
@@ -180,6 +181,10 @@ impl Sampler {
                     latest,
                 )
             };
+            let is_restarting = state == HostState::Up
+                && verdict.state() == State::Critical
+                && verdict.bare_cause() == Cause::RestartAnnounced;
+            let state = if is_restarting { HostState::Maintenance } else { state };
             // The first sample after a window still has pings from within it.
             let is_excused =
                 state == HostState::Maintenance || self.last_maintenance.contains_key(&host);

@@ -169,7 +169,7 @@ fn short_outages_count_alike() {
 #[test]
 fn lapses_within_the_allowance_are_no_downtime() {
     let trial = Trial::new().restarting(400).up(300).restarting(20).up(60);
-    assert_eq!(trial.seconds(), [[840, 0]; 2]);
+    assert_eq!(trial.seconds(), [[420, 0]; 2], "a planned restart is not uptime either");
     assert_eq!(Trial::new().unreachable(60).up(60).seconds(), [[120, 0]; 2]);
 }
 
