@@ -160,7 +160,8 @@ fn assert_zone_shows_only_itself(browser: &Browser<'_>) {
     browser.until(&format!("{NAMES}.join() === 'ams r03,ams r00'"));
     assert_fits(browser);
     browser.click(".graphs a");
-    shows("#place", "Fleet › site ams › rack r03");
+    shows("#place nav", "Fleet › site ams › ");
+    shows("#place h1", "rack r03");
     shows("#counts", "33 up");
     // The first cell of the whole fleet would be a router.
     browser.write("#map canvas", "\u{E014}\u{E007}");
