@@ -317,4 +317,48 @@ mod tests {
         assert_eq!(faults::lost(&folder), Some(lost));
         assert!(!path.exists() && folder.join("numbers.unusable").exists());
     }
+
+    #[test]
+    fn unreadable_file_is_set_aside_before_it_is_replaced() {
+        let storage = tempfile::tempdir().unwrap();
+        let folder = storage.path().join("here");
+        let away = storage.path().join("away");
+        let file = folder.join("jobs.json");
+        replace(&file, b"old").unwrap();
+        // The volume is gone for a moment.
+        fs::rename(&folder, &away).unwrap();
+        unusable::set_aside(&file);
+        fs::rename(&away, &folder).unwrap();
+        for _ in 0..2 {
+            replace(&file, b"new").unwrap();
+        }
+        assert_eq!(fs::read(folder.join("jobs.unusable")).unwrap(), b"old");
+        assert_eq!(fs::read_dir(folder).unwrap().count(), 2);
+    }
+
+    #[test]
+    fn file_in_an_inaccessible_folder_is_lost_only_if_it_exists() {
+        use rustix::{process::Uid, thread::set_thread_uid};
+
+        let storage = tempfile::tempdir().unwrap();
+        let folder = storage.path();
+        let [missing, stored] = ["missing", "stored"].map(|name| folder.join(name));
+        fs::write(&stored, "old").unwrap();
+        let set_mode =
+            |mode| fs::set_permissions(folder, fs::Permissions::from_mode(mode)).unwrap();
+        set_mode(0);
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                // Modes do not bind root. Any other user stays who it is.
+                let _ = set_thread_uid(Uid::from_raw(65_534));
+                let file = StateFile { name: "", content: "numbers", loss: "they are lost" };
+                assert_eq!([&missing, &stored].map(|path| file.read(path)), [None, None]);
+            });
+        });
+        set_mode(0o700);
+        replace(&missing, b"new").unwrap();
+        assert_eq!(faults::lost(folder), None);
+        replace(&stored, b"new").unwrap();
+        assert!(faults::lost(folder).is_some());
+    }
 }
