@@ -167,7 +167,7 @@ impl SpanIndex {
     }
 
     fn link(&mut self, mut span: Span, copy: Option<u32>, numbers: &mut TargetNumbers) {
-        if compat::is_silence(&span) {
+        if span.kind == SpanKind::Maintenance && compat::is_silence(&span.labels) {
             return;
         }
         let mut longer = BTreeMap::new();

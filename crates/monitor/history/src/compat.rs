@@ -10,7 +10,7 @@
 
 pub(crate) mod upgrade;
 
-use std::time::UNIX_EPOCH;
+use std::{collections::BTreeMap, time::UNIX_EPOCH};
 
 use heartprobe_live::incidents::report::rfc3339;
 use heartprobe_verdicts::{
@@ -19,11 +19,9 @@ use heartprobe_verdicts::{
 };
 use serde::{Deserialize, Deserializer};
 
-use crate::journal::{Span, SpanKind};
-
-/// Returns whether a span only records that the outage of its targets was silenced.
-pub(crate) fn is_silence(span: &Span) -> bool {
-    span.kind == SpanKind::Maintenance && span.labels.contains_key("until_up")
+/// Returns whether a span of maintenance with these labels only records a silence.
+pub(crate) fn is_silence(labels: &BTreeMap<String, String>) -> bool {
+    labels.contains_key("until_up")
 }
 
 /// Returns the facts of a cause that has come as these `words`, with whatever facts were `known`.
