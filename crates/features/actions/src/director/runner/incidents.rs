@@ -55,6 +55,10 @@ impl IncidentWatch {
         });
         due.retain(|event| self.may_report(event));
         if !leads {
+            // The backup remembers its messages by their final ids.
+            for event in &mut due {
+                orders.identify_end(event);
+            }
             due = self.backup.take(due, orders, |id| board.first_heard(id), now);
         }
         let mut dropped = 0;
