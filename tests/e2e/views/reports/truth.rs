@@ -61,6 +61,12 @@ fn until_up_for(daemon: &Daemon<'_>, service: &str, seconds: f64) {
     assert!(eventually(WITHIN, || up() > wanted), "{}", daemon.log());
 }
 
+/// Returns the configuration of one host with these services.
+fn expecting(services: &str) -> String {
+    let settings = format!("session_timeout: 3s, services: [{services}], late_after:");
+    config::fleet(&[HOST]).replace("late_after:", &settings) + "incidents: {resolve_after: 2s}\n"
+}
+
 #[test]
 fn reports_and_archive_count_what_happened() {
     require_root!("postgres");
@@ -78,19 +84,14 @@ fn reports_and_archive_count_what_happened() {
         format!("{{name: {name}, check: {check}, interval: 200ms, timeout: 1s}}")
     });
     let services = format!("services: [{}]", services.join(", "));
-    let config = |services: &str| {
-        let settings = format!("session_timeout: 3s, services: [{services}], late_after:");
-        config::fleet(&[HOST]).replace("late_after:", &settings)
-            + "incidents: {resolve_after: 2s}\n"
-    };
     let agent = Agent::start(&net, &services);
-    let daemon = Daemon::run(&net.monitor, &config("agent, app"));
+    let daemon = Daemon::run(&net.monitor, &expecting("agent, app"));
     until_up(&daemon, &ALL[..2], &agent);
     daemon.until_events_are_saved();
     assert!(eventually(WITHIN, || times(&daemon, "service=app")[0] > 3.0));
 
     // A service is added while the monitor is stopped.
-    let config = config("agent, app, cache");
+    let config = expecting("agent, app, cache");
     daemon.configure(&config);
     let daemon = daemon.restart(Signal::TERM);
     until_up(&daemon, &ALL, &agent);
