@@ -4,7 +4,9 @@
 mod questions;
 
 use std::{
+    fs,
     io::{Read as _, Write as _},
+    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     process::Stdio,
     thread,
@@ -75,8 +77,7 @@ fn measure(program: &Path, size: u32) -> [Figures; 2] {
     let agents = start_agents(net, hosts.answers(), &addresses, 2);
     let lists = folder();
     inventory.write(lists.path(), 0);
-    let daemon =
-        Daemon::run_by(heartprobe_at(program), &net.monitor, &config(program, lists.path()));
+    let daemon = Daemon::run_by(heartprobe_at(program), &net.monitor, &config(lists.path()));
     until_targets(&daemon, "up", addresses.len());
     thread::sleep(2 * BEAT_INTERVAL);
     let calm = ask_all(net, &daemon, program);
@@ -93,24 +94,24 @@ fn measure(program: &Path, size: u32) -> [Figures; 2] {
 }
 
 /// The first site is a group of its own, which the clients of the Consul API ask for.
-fn config(program: &Path, lists: &Path) -> String {
+fn config(lists: &Path) -> String {
     let group = |name: &str, files: &str| {
         let files = lists.join(files);
         format!("- {{name: {name}, file_sd_configs: [{{files: ['{}']}}]}}\n", files.display())
     };
-    let config = format!(
-        "topology: [site, row, rack]\ndefaults: {{services: [agent, service-1]}}\ngroups:\n{}{}\
+    // The simulated hosts sign with a key of zeros.
+    let key = lists.join("key");
+    fs::write(&key, "0".repeat(32)).expect("the folder is ours");
+    fs::set_permissions(&key, fs::Permissions::from_mode(0o600)).expect("the file is ours");
+    format!(
+        "keys: {{current: '{}'}}\ntopology: [site, row, rack]\n\
+         defaults: {{services: [agent, service-1]}}\ngroups:\n{}{}\
          actions:\n- {{name: drain, states: [zombie], at_most: 100%, per_minute: 1000000, \
          agent_check: {{listen: '127.0.0.1:9864'}}}}\n",
+        key.display(),
         group("web", "s0.json"),
         group("fleet", "s[1-9].json")
-    );
-    // A baseline may predate `keys: none`.
-    let file = lists.join("trial.yml");
-    std::fs::write(&file, format!("keys: {{}}\n{config}")).expect("the folder is ours");
-    let checked = heartprobe_at(program).arg("check-config").arg(file).output();
-    let keys = if checked.is_ok_and(|output| output.status.success()) { "{}" } else { "none" };
-    format!("keys: {keys}\n{config}")
+    )
 }
 
 fn until_targets(daemon: &Daemon<'_>, state: &str, count: usize) {
@@ -174,7 +175,7 @@ fn time_of(succeeds: impl Fn() -> bool) -> String {
 /// All clients ask before any of them reads its answer, as after a change of a verdict.
 fn memory_of_clients(net: &Net, daemon: &Daemon<'_>) -> f64 {
     // This resets the peak (proc(5)).
-    let reset = std::fs::write(format!("/proc/{}/clear_refs", daemon.id()), "5");
+    let reset = fs::write(format!("/proc/{}/clear_refs", daemon.id()), "5");
     reset.expect("the process is ours");
     let before = usage::memory(daemon.id(), "VmRSS:");
     let request = b"GET /v1/health/service/web HTTP/1.0\r\nHost: localhost\r\n\r\n";
