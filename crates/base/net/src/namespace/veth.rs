@@ -81,12 +81,12 @@ fn configure(
 
 /// Sets a link and `lo` up, and gives the link its address.
 async fn bring_up(netlink: &Handle, name: &str, address: Ipv4Addr) -> Result<(), Error> {
-    let links = netlink.link().get().match_name(name).execute();
+    let links = netlink.link().dump().match_name(name).execute();
     let links: Vec<_> = links.try_collect().await?;
     let index = links.first().ok_or(Error::RequestFailed)?.header.index;
     for index in [LOOPBACK, index] {
-        let link = LinkUnspec::new_with_index(index).up();
+        let link = LinkUnspec::new_with_ifindex(index).up();
         netlink.link().set(link.build()).execute().await?;
     }
-    netlink.address().add(index, address.into(), 30).execute().await
+    netlink.address().add_ip(index, address.into(), 30).execute().await
 }

@@ -190,8 +190,8 @@ impl Rule {
                 let prefix = IpNet::new(*address, header.dst_len);
                 self.destination = prefix.map_or(self.destination, |prefix| prefix.trunc());
             }
-            RuleAttribute::Iifname(name) if name != "lo" => self.may_match = false,
-            RuleAttribute::Oifname(_) | RuleAttribute::L3MDev(true) => self.may_match = false,
+            RuleAttribute::IifName(name) if name != "lo" => self.may_match = false,
+            RuleAttribute::OifName(_) | RuleAttribute::L3MDev => self.may_match = false,
             RuleAttribute::FwMark(mark) => self.needs_mark = *mark != 0,
             _ => {}
         }
@@ -238,7 +238,7 @@ mod tests {
         assert_eq!(before_main(ToTable, &to), [false, true, false]);
         assert_eq!(before_main(Unreachable, &to), [false, true, false]);
         assert_eq!(before_main(Unreachable, &mark), [false; 3]);
-        let forwarded = [RuleAttribute::Iifname("eth1".into())];
+        let forwarded = [RuleAttribute::IifName("eth1".into())];
         assert_eq!(before_main(ToTable, &forwarded), [false; 3]);
 
         let mut inverted = rule(ToTable, 52, &to);

@@ -10,9 +10,7 @@ use futures_util::{
     StreamExt as _,
     stream::{self, BoxStream},
 };
-use rtnetlink::packet_core::{
-    NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR, NetlinkBuffer, NlasIterator,
-};
+use rtnetlink::packet_core::{NLM_F_DUMP, NLM_F_REQUEST, NetlinkBuffer, NlasIterator};
 use rustix::net::{
     AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, SocketType, bind,
     netlink::SocketAddrNetlink,
@@ -49,8 +47,8 @@ pub(super) fn dump(
     heed_filters(&socket);
     let mut request = [&[0; HEADER], payload].concat();
     let length = request.len() as u32;
-    let mut header = NetlinkBuffer::new(&mut request[..]);
-    header.set_length(length);
+    request[..4].copy_from_slice(&length.to_ne_bytes());
+    let mut header = NetlinkBuffer::new(&mut request[..]).map_err(io::Error::other)?;
     header.set_message_type(kind);
     header.set_flags(NLM_F_REQUEST | NLM_F_DUMP);
     send(&socket, &request, SendFlags::empty())?;
@@ -59,8 +57,8 @@ pub(super) fn dump(
         let (length, _) = recv(&socket, &mut buffer[..], RecvFlags::empty())?;
         let mut rest = &buffer[..length];
         while !rest.is_empty() {
-            let message = NetlinkBuffer::new_checked(rest).map_err(io::Error::other)?;
-            if [NLMSG_DONE, NLMSG_ERROR].contains(&message.message_type()) {
+            let message = NetlinkBuffer::new(rest).map_err(io::Error::other)?;
+            if [libc::NLMSG_DONE, libc::NLMSG_ERROR].contains(&message.message_type().into()) {
                 let code = message.payload().first_chunk().copied();
                 return match code.map_or(0, i32::from_ne_bytes) {
                     0.. => Ok(()),
@@ -106,8 +104,7 @@ fn heed_filters(socket: &OwnedFd) {
 
 /// Returns the value of the first attribute of this type.
 pub(super) fn attribute(attributes: &[u8], kind: u16) -> Option<&[u8]> {
-    let mut attributes = NlasIterator::new(attributes).map_while(Result::ok);
-    let found = attributes.find(|attribute| attribute.kind() == kind)?;
-    let length = usize::from(found.length());
-    found.into_inner().get(4..length)
+    let mut attributes = NlasIterator::new(attributes).ok()?;
+    let found = attributes.find(|attribute| attribute.kind_bare() == kind)?;
+    Some(found.value())
 }

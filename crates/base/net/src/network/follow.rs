@@ -4,7 +4,7 @@ use std::{future::ready, sync::Arc, time::Duration};
 
 use anyhow::Context;
 use futures_util::{
-    StreamExt, TryStreamExt,
+    Stream, StreamExt, TryStreamExt,
     stream::{self, BoxStream},
 };
 use heartprobe_os::{
@@ -13,14 +13,10 @@ use heartprobe_os::{
 };
 use probe_common::index::InterfaceIndex;
 use rtnetlink::{
-    Handle, IpVersion, MulticastGroup, RouteMessageBuilder, new_multicast_connection,
+    Error, Handle, MulticastGroup, new_multicast_connection,
     packet_core::NetlinkPayload,
     packet_route::{
-        RouteNetlinkMessage,
-        link::{LinkFlags, LinkMessage},
-        neighbour::NeighbourMessage,
-        route::RouteMessage,
-        rule::RuleMessage,
+        AddressFamily, RouteNetlinkMessage, link::LinkFlags, route::RouteMessage, rule::RuleMessage,
     },
     sys::AsyncSocket as _,
 };
@@ -49,6 +45,8 @@ const RECEIVE_BUFFER: usize = 8 << 20;
 
 /// The bit of `RTNLGRP_NEXTHOP`. Deleting a nexthop object removes its IPv4 routes without a message.
 const NEXTHOP_GROUP: u32 = 1 << 31;
+
+const FAMILIES: [AddressFamily; 2] = [AddressFamily::Inet, AddressFamily::Inet6];
 
 /// The current network configuration.
 #[derive(Debug)]
@@ -191,12 +189,14 @@ impl NetlinkConnection {
             MulticastGroup::Ipv4Rule,
             MulticastGroup::Ipv6Rule,
         ];
-        let (mut connection, handle, changes) =
+        let (connection, handle, changes) =
             new_multicast_connection(&groups).context("opening a netlink socket")?;
-        let socket = connection.socket_mut().socket_mut();
+        let socket = connection.socket_ref().socket_ref();
         // Without the privilege the buffer stays smaller, and overflows cause more full reads.
-        let _ = rustix::net::sockopt::set_socket_recv_buffer_size_force(&*socket, RECEIVE_BUFFER);
+        let _ = rustix::net::sockopt::set_socket_recv_buffer_size_force(socket, RECEIVE_BUFFER);
         tokio::spawn(connection);
+        // An error is the last item.
+        let changes = changes.filter_map(|item| ready(item.ok()));
         let changes = changes.map(|(message, _)| message.payload).boxed();
         let other_changes =
             stream::select(ipsec::changes(), notifications(None, NEXTHOP_GROUP)).fuse().boxed();
@@ -291,22 +291,18 @@ async fn read_all(handle: &Handle) -> anyhow::Result<(Network, Vec<Neighbour>)> 
 }
 
 async fn read(handle: &Handle) -> anyhow::Result<Network> {
-    let links: Vec<LinkMessage> =
-        handle.link().get().execute().try_collect().await.context("reading links")?;
-    let v4 = RouteMessageBuilder::<std::net::Ipv4Addr>::new().build();
-    let v6 = RouteMessageBuilder::<std::net::Ipv6Addr>::new().build();
-    let routes: Vec<RouteMessage> = stream::iter([v4, v6])
-        .map(|family| handle.route().get(family).execute())
-        .flatten()
-        .try_collect()
-        .await
-        .context("reading routes")?;
+    let links = dump_whole(|| handle.link().dump().execute()).await.context("reading links")?;
+    let mut routes = Vec::new();
+    for family in FAMILIES {
+        let dump = dump_whole(|| handle.route().dump().match_family(family).execute());
+        routes.extend(dump.await.context("reading routes")?);
+    }
     let ipsec = ipsec::destinations().inspect_err(|error| {
         tracing::debug!("cannot read IPsec policies, so no raw frames are sent: {error}");
     });
     let without_arp = links
         .iter()
-        .filter(|link| link.header.flags.contains(LinkFlags::Noarp))
+        .filter(|link| link.header.flags.contains(LinkFlags::NoArp))
         .map(|link| InterfaceIndex(link.header.index));
     let without_arp = without_arp.collect();
     let links: Vec<_> = links.into_iter().map(Link::read).collect();
@@ -322,13 +318,45 @@ async fn read(handle: &Handle) -> anyhow::Result<Network> {
 
 /// Returns the routing rules. A kernel without policy routing for a family answers with an error.
 async fn read_rules(handle: &Handle) -> Vec<RuleMessage> {
-    let rules = stream::iter([IpVersion::V4, IpVersion::V6]);
-    let rules = rules.flat_map(|family| handle.rule().get(family).execute());
-    rules.filter_map(async |rule| rule.ok()).collect().await
+    let mut rules = Vec::new();
+    for family in FAMILIES {
+        let dump = dump_whole(|| handle.rule().dump().match_family(family).execute());
+        rules.extend(dump.await.unwrap_or_default());
+    }
+    rules
 }
 
 async fn read_neighbours(handle: &Handle) -> anyhow::Result<Vec<Neighbour>> {
-    let messages: Vec<NeighbourMessage> =
-        handle.neighbours().get().execute().try_collect().await.context("reading neighbours")?;
+    let dump = dump_whole(|| handle.neighbour().dump().execute());
+    let messages = dump.await.context("reading neighbours")?;
     Ok(messages.iter().filter_map(Neighbour::read).collect())
+}
+
+/// Repeats a dump until no change interrupts it. The caller limits the time.
+async fn dump_whole<T, S>(request: impl Fn() -> S) -> Result<Vec<T>, Error>
+where
+    S: Stream<Item = Result<T, Error>>,
+{
+    loop {
+        match request().try_collect().await {
+            Err(Error::IncompleteDump) => sleep(SETTLE).await,
+            result => return result,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn an_interrupted_dump_is_repeated_from_the_start() {
+        let interrupted = vec![Ok("eth0"), Err(Error::IncompleteDump)];
+        let whole = vec![Ok("eth0"), Ok("eth1")];
+        let answers = RefCell::new([interrupted, whole].into_iter());
+        let links = dump_whole(|| stream::iter(answers.borrow_mut().next().unwrap())).await;
+        assert_eq!(links.unwrap(), ["eth0", "eth1"]);
+    }
 }

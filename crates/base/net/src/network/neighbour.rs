@@ -64,7 +64,7 @@ impl Neighbour {
             NeighbourState::Delay
             | NeighbourState::Probe
             | NeighbourState::Permanent
-            | NeighbourState::Noarp => (true, false),
+            | NeighbourState::NoArp => (true, false),
             _ => (false, false),
         };
         Some(Self {

@@ -139,7 +139,7 @@ impl Netlink {
         }
         // The kernel refuses a traffic class in a query for IPv6.
         question.header.tos = via.traffic_class.filter(|_| target.is_ipv4()).unwrap_or(0);
-        let answers = self.handle.load_full()?.route().get(question).execute();
+        let answers = self.handle.load_full()?.route().lookup(question).ok()?.execute();
         let mut answers = std::pin::pin!(answers);
         let answer = timeout(ANSWER_TIMEOUT, answers.try_next()).await.ok()?.ok()??;
         let attributes = &answer.attributes;
@@ -169,7 +169,7 @@ impl Netlink {
         let mut message = NetlinkMessage::from(RouteNetlinkMessage::NewNeighbour(message));
         message.header.flags = NLM_F_REQUEST;
         // It fails only if the connection has ended, which its reader notices.
-        let _ = Handle::clone(&handle).notify(message);
+        let _ = handle.notify(message);
     }
 }
 

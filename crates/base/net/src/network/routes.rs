@@ -19,8 +19,8 @@ use probe_common::index::InterfaceIndex;
 use rtnetlink::packet_route::{
     AddressFamily,
     route::{
-        RouteAddress, RouteAttribute, RouteFlags, RouteMessage, RouteNextHop, RouteNextHopFlags,
-        RouteType, RouteVia,
+        RouteAddress, RouteAttribute, RouteFlags, RouteMessage, RouteNextHop,
+        RouteNextHopAttribute, RouteNextHopFlags, RouteType, RouteVia,
     },
 };
 
@@ -233,7 +233,7 @@ fn paths(message: &RouteMessage) -> Option<Vec<RoutePath>> {
         let is_dead = |hop: &RouteNextHop| hop.flags.contains(RouteNextHopFlags::Dead);
         let alive = hops.iter().filter(|hop| !is_dead(hop)).map(|hop| RoutePath {
             interface: InterfaceIndex(hop.interface_index),
-            gateway: gateway(&hop.attributes),
+            gateway: gateway_of_hop(hop),
             weight: u32::from(hop.hops) + 1,
         });
         return Some(alive.collect()).filter(|alive: &Vec<_>| !alive.is_empty());
@@ -260,10 +260,25 @@ pub(super) fn interface(attributes: &[RouteAttribute]) -> Option<InterfaceIndex>
 pub(super) fn gateway(attributes: &[RouteAttribute]) -> Option<IpAddr> {
     attributes.iter().find_map(|attribute| match attribute {
         RouteAttribute::Gateway(address) => ip(address),
-        RouteAttribute::Via(RouteVia::Inet(v4)) => Some(IpAddr::V4(*v4)),
-        RouteAttribute::Via(RouteVia::Inet6(v6)) => Some(IpAddr::V6(*v6)),
+        RouteAttribute::Via(via) => ip_of_via(via),
         _ => None,
     })
+}
+
+fn gateway_of_hop(hop: &RouteNextHop) -> Option<IpAddr> {
+    hop.attributes.iter().find_map(|attribute| match attribute {
+        RouteNextHopAttribute::Gateway(address) => ip(address),
+        RouteNextHopAttribute::Via(via) => ip_of_via(via),
+        _ => None,
+    })
+}
+
+const fn ip_of_via(via: &RouteVia) -> Option<IpAddr> {
+    match via {
+        RouteVia::Inet(v4) => Some(IpAddr::V4(*v4)),
+        RouteVia::Inet6(v6) => Some(IpAddr::V6(*v6)),
+        _ => None,
+    }
 }
 
 pub(super) fn ip(address: &RouteAddress) -> Option<IpAddr> {

@@ -88,19 +88,16 @@ fn neighbour(state: NeighbourState) -> NeighbourMessage {
 
 #[test]
 fn neighbour_has_an_address_while_the_kernel_would_use_it() {
-    use NeighbourState::{
-        Delay, Failed, Incomplete, Noarp, None as New, Permanent, Probe, Reachable, Stale,
-    };
     let states = [
-        (Reachable, true, true),
-        (Stale, true, true),
-        (Delay, true, false),
-        (Probe, true, false),
-        (Permanent, true, false),
-        (Noarp, true, false),
-        (Incomplete, false, false),
-        (Failed, false, false),
-        (New, false, false),
+        (NeighbourState::Reachable, true, true),
+        (NeighbourState::Stale, true, true),
+        (NeighbourState::Delay, true, false),
+        (NeighbourState::Probe, true, false),
+        (NeighbourState::Permanent, true, false),
+        (NeighbourState::NoArp, true, false),
+        (NeighbourState::Incomplete, false, false),
+        (NeighbourState::Failed, false, false),
+        (NeighbourState::None, false, false),
     ];
     for (state, is_usable, at_rest) in states {
         let read = Neighbour::read(&neighbour(state)).unwrap();

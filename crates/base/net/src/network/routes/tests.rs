@@ -73,8 +73,8 @@ fn dead_route_is_ignored_but_not_one_without_carrier() {
     };
     let target = "198.18.0.1";
     assert_eq!(to(&flagged(RouteFlags::Dead), target), Some((2, None)));
-    assert_eq!(to(&flagged(RouteFlags::Linkdown), target), Some((3, None)));
-    let ignored = RouteFlags::Linkdown | RouteFlags::Dead;
+    assert_eq!(to(&flagged(RouteFlags::LinkDown), target), Some((3, None)));
+    let ignored = RouteFlags::LinkDown | RouteFlags::Dead;
     assert_eq!(to(&flagged(ignored), target), Some((2, None)));
 }
 
@@ -119,7 +119,8 @@ fn multipath(hops: &[(u32, u8, bool)]) -> RouteMessage {
         if is_dead {
             hop.flags = RouteNextHopFlags::Dead;
         }
-        hop.attributes = via(interface, &format!("198.18.{interface}.1"));
+        let gateway: IpAddr = format!("198.18.{interface}.1").parse().unwrap();
+        hop.attributes = vec![RouteNextHopAttribute::Gateway(gateway.into())];
         hop
     });
     let paths = RouteAttribute::MultiPath(hops.collect());
