@@ -78,6 +78,6 @@ groups:
 #jobs:
 #  - {name: backup, host: web-4, cron: "0 2 * * *", grace: 10m, max_duration: 3h}
 
-# Recurring maintenance: docs/operating.md
+# Recurring maintenance: docs/guides/maintenance.md
 #maintenance:
 #  - {name: patches, hosts: group=web, cron: "0 2 * * sun", duration: 2h}

@@ -1,5 +1,5 @@
 //! The message on the wire, version 1: 64 bytes, one cache line, big-endian. The format is
-//! documented, field by field, in `docs/wire.md`.
+//! documented, field by field, in `docs/reference/wire.md`.
 //!
 //! A [`Packet`] is the bytes as they stand on the wire, kept as eight words: decoding, encoding and
 //! signing are then shifts on words, which both the host and the BPF verifier do well.

@@ -1,5 +1,5 @@
 //! Requests to witnesses, and their reports. A witness is a host that pings a silent target on the
-//! monitor's behalf. `docs/wire.md` describes the fields.
+//! monitor's behalf. `docs/reference/wire.md` describes the fields.
 
 use core::num::NonZeroU16;
 

@@ -74,7 +74,7 @@ impl From<State> for ReportedState {
     }
 }
 
-/// An order, with all that receivers may need. Its JSON is documented in `docs/actions.md`.
+/// An order, with all that receivers may need. Its JSON is documented in `docs/reference/actions.md`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct ActionEvent {
