@@ -825,7 +825,18 @@ tests:
       - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '1x30'}
       - {series: 'heartprobe_monitor_info{instance="a", job="heartprobe", cluster_identity="fra"}', values: '1x30'}
       - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="unwatched", id="a1", scope="unwatched=unreachable"}', values: '20x4 0'}
-      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="unwatched", id="a2", scope="unwatched=storage/mon-1"}', values: '1x30'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="unwatched", id="a2", scope="unwatched=reload/mon-1"}', values: '1x30'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="HeartprobeUnwatched"}', value: 1}]}
+      - {expr: *firing, eval_time: 3m}
+
+  - name: 'HeartprobeUnwatched reports a damaged file, while events are recorded'
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '1x30'}
+      - {series: 'heartprobe_monitor_info{instance="a", job="heartprobe", cluster_identity="fra"}', values: '1x30'}
+      - {series: 'heartprobe_events_recorded_timestamp_seconds{instance="a", job="heartprobe"}', values: '0+30x30'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="unwatched", id="a1", scope="unwatched=storage"}', values: '1x4 0'}
     promql_expr_test:
       - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="HeartprobeUnwatched"}', value: 1}]}
       - {expr: *firing, eval_time: 3m}

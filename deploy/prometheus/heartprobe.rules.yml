@@ -96,10 +96,10 @@ groups:
           description: 'The monitors of another cluster are dead, or do not reach the archive. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
-      # The excluded causes have their own alerts, in the next group
+      # The excluded causes have their own alerts, in the next group. That of `storage` covers only events.
       - alert: HeartprobeUnwatched
         expr: |
-          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="unwatched", scope!~"unwatched=(quorum|storage|discovery|reload|overload|notifications)(/.*)?"}[1d])) > 0
+          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="unwatched", scope!~"unwatched=(quorum|discovery|reload|overload|notifications)(/.*)?"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
           summary: *sentence
