@@ -94,6 +94,17 @@ impl PatchedFile {
         self.replace(content)
     }
 
+    /// Saves a version of a compressed file. One that is too large for patches is never in memory
+    /// as a whole text.
+    pub fn write_json(&mut self, content: &impl Serialize) -> io::Result<()> {
+        let mut text = BoundedText(Vec::new());
+        if serde_json::to_writer(&mut text, content).is_ok() {
+            return self.write(String::from_utf8(text.0).map_err(io::Error::other)?);
+        }
+        drop(text);
+        self.replace_with(&file::pack_json(content)?)
+    }
+
     /// Moves the patches into the file if that is due, or if this `is_last` save of the run.
     pub fn settle(&mut self, is_last: bool) -> io::Result<()> {
         match &self.content {
@@ -115,13 +126,21 @@ impl PatchedFile {
 
     fn replace(&mut self, content: String) -> io::Result<()> {
         let mut bytes = Cow::Borrowed(content.as_bytes());
-        if self.path.extension().is_some_and(|extension| extension == "gz") {
+        if !content.is_empty() && self.path.extension().is_some_and(|extension| extension == "gz") {
             bytes = file::pack(&bytes)?.into();
         }
-        if content.is_empty() {
+        self.replace_with(&bytes)?;
+        if self.size > BLOCK && content.len() <= MAX_CONTENT {
+            self.content = Some(content);
+        }
+        Ok(())
+    }
+
+    fn replace_with(&mut self, bytes: &[u8]) -> io::Result<()> {
+        if bytes.is_empty() {
             file::remove(&self.path)?;
         } else {
-            file::replace(&self.path, &bytes)?;
+            file::replace(&self.path, bytes)?;
         }
         self.size = bytes.len();
         // No patch may follow those of the previous file.
@@ -134,9 +153,22 @@ impl PatchedFile {
         }
         self.patches = 0;
         self.replaced = clock::monotonic();
-        if self.size > BLOCK && content.len() <= MAX_CONTENT {
-            self.content = Some(content);
+        Ok(())
+    }
+}
+
+/// A buffer that refuses more than [`MAX_CONTENT`] bytes.
+struct BoundedText(Vec<u8>);
+
+impl io::Write for BoundedText {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.0.len() + bytes.len() > MAX_CONTENT {
+            return Err(io::ErrorKind::FileTooLarge.into());
         }
+        self.0.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
 }
@@ -278,6 +310,22 @@ mod tests {
             file.write(version(11)).unwrap();
             file.write(String::new()).unwrap();
             assert_eq!(fs::read_dir(storage.path()).unwrap().count(), 0);
+        }
+    }
+
+    #[test]
+    fn version_that_is_too_large_for_patches_replaces_them() {
+        let storage = tempfile::tempdir().unwrap();
+        let path = storage.path().join("hosts.json.gz");
+        let mut file = PatchedFile::new(path.clone());
+        file.write(version(0)).unwrap();
+        file.write(version(1)).unwrap();
+        assert!(patches_of(&path).exists());
+        for content in ["x".repeat(MAX_CONTENT), "small again".to_owned()] {
+            file.write_json(&content).unwrap();
+            file.settle(true).unwrap();
+            assert!(read(&path) == format!("{content:?}"));
+            assert!(!patches_of(&path).exists());
         }
     }
 

@@ -70,7 +70,7 @@ impl OpenFile {
             return Ok(());
         }
         let file = self.file.get_or_insert_with(|| PatchedFile::new(folder.join(FILE.name)));
-        file.write(serde_json::to_string(open)?)?;
+        file.write_json(open)?;
         self.supplement = outline.zip(open.written.map(|base| NEWER.writer(folder, base)));
         if self.supplement.is_none() {
             NEWER.remove(folder);
