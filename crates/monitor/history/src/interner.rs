@@ -2,9 +2,10 @@
 
 use std::{
     borrow::Borrow,
-    hash::{BuildHasher as _, Hash, RandomState},
+    hash::{BuildHasher as _, Hash},
 };
 
+use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 
 /// Numbers values in the order in which they first occur.

@@ -1,7 +1,8 @@
 //! Finds targets by the names that the history has.
 
-use std::{collections::HashMap, fmt::Write as _, sync::Arc};
+use std::{fmt::Write as _, sync::Arc};
 
+use foldhash::HashMap;
 use heartprobe_fleet::{Fleet, TargetId};
 use probe_common::index::TargetIndex;
 
@@ -62,7 +63,7 @@ impl TargetNumbers {
             groups: Interner::default(),
             names: Interner::default(),
             removed: Vec::new(),
-            known: HashMap::new(),
+            known: HashMap::default(),
         }
     }
 

@@ -2,11 +2,9 @@
 //!
 //! After weeks of autoscaling, nearly all of these targets are gone, so their timelines are packed.
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    ops::Range,
-};
+use std::{collections::BTreeMap, ops::Range};
 
+use foldhash::HashMap;
 use heartprobe_verdicts::availability::{LapseKind, StateChange, StateTimeline};
 
 /// A timeline of this many bytes is not packed again, because its host keeps returning.
