@@ -21,7 +21,7 @@ const MILLISECOND: u64 = 1_000_000;
 
 /// The state of a target or service, with its cause and start time. It is one 64-bit word, so other threads read it atomically.
 /// From the lowest bit, it has 3 bits of state, [`Cause::BITS`] of cause, and 40 of time in ms.
-#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Verdict(u64);
 
 impl Verdict {

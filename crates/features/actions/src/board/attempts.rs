@@ -1,7 +1,6 @@
 //! Sums up the records of an action: "rule restart ran twice".
 
-use std::collections::HashSet;
-
+use foldhash::HashSet;
 use heartprobe_fleet::TargetId;
 use heartprobe_incidents::text::{hosts, number};
 use heartprobe_live::action_reports::{ActionMethod, ActionStep};
@@ -64,10 +63,9 @@ impl<'a> Attempts<'a> {
         all.sort_by_key(|attempts| attempts.last);
         // The text of a successful drain names no rule, so the latest one counts the hosts of all.
         if let Some(latest) = all.iter().rposition(Self::has_drained) {
-            let drains = all.iter().filter(|attempts| attempts.has_drained());
-            let hosts = drains.flat_map(|attempts| attempts.hosts.iter().copied());
-            all[latest].hosts = hosts.collect();
-            all.extract_if(..latest, |attempts| attempts.has_drained()).for_each(drop);
+            let earlier: Vec<_> = all.extract_if(..latest, |one| one.has_drained()).collect();
+            let latest = &mut all[latest - earlier.len()];
+            latest.hosts.extend(earlier.into_iter().flat_map(|attempts| attempts.hosts));
         }
         all
     }
@@ -79,14 +77,14 @@ impl<'a> Attempts<'a> {
     fn new(first: &'a ActionRecord) -> Self {
         Self {
             first,
-            hosts: [&first.target].into(),
+            hosts: HashSet::from_iter([&first.target]),
             runs: 1,
-            ended: HashSet::new(),
+            ended: HashSet::default(),
             failures: 0,
-            failing: HashSet::new(),
+            failing: HashSet::default(),
             error: None,
             output: None,
-            outputs: HashSet::new(),
+            outputs: HashSet::default(),
             last: first.time,
         }
     }

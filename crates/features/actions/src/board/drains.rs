@@ -1,11 +1,9 @@
 //! A drain is a state, and not an attempt. So an open incident counts the hosts that are drained
 //! now, and a closed one those that were drained together.
 
-use std::{
-    collections::{BTreeMap, HashMap, HashSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
+use foldhash::{HashMap, HashSet};
 use heartprobe_fleet::TargetId;
 use heartprobe_incidents::text::hosts;
 use heartprobe_live::action_reports::{ActionMethod, ActionStep};
@@ -33,14 +31,15 @@ enum DrainState<'a> {
 }
 
 /// The latest drain of each host and rule, with the position of its first record.
-pub(super) struct Drains<'a>(BTreeMap<(&'a TargetId, DrainKey<'a>), (usize, DrainState<'a>)>);
+pub(super) struct Drains<'a>(HashMap<(&'a TargetId, DrainKey<'a>), (usize, DrainState<'a>)>);
 
 impl<'a> Drains<'a> {
     /// Follows records, which are in the order of time.
     pub fn of(records: &'a [Arc<ActionRecord>]) -> Self {
         use DrainState::{Abandoned, Drained, Ended, Failing, Stuck};
 
-        let mut drains = BTreeMap::new();
+        let mut drains = HashMap::default();
+        drains.reserve(records.len());
         let records = records.iter().map(Arc::as_ref).enumerate();
         for (position, record) in records.filter(|(_, one)| one.method == ActionMethod::Drain) {
             let drain = (&record.target, key(record));
@@ -76,6 +75,7 @@ impl<'a> Drains<'a> {
                 _ => return Vec::new(),
             }
         }
+        ends.sort_unstable_by_key(|end| (&end.target, key(end)));
         ends
     }
 
@@ -85,9 +85,9 @@ impl<'a> Drains<'a> {
         for (&(host, (rule, _)), &(_, state)) in &self.0 {
             if let DrainState::Stuck(failure) = state {
                 let (stuck, last) =
-                    by_rule.entry(rule).or_insert_with(|| (HashSet::new(), failure));
+                    by_rule.entry(rule).or_insert_with(|| (HashSet::default(), failure));
                 stuck.insert(host);
-                if failure.time > last.time {
+                if (failure.time, &last.target) > (last.time, &failure.target) {
                     *last = failure;
                 }
             }
@@ -105,7 +105,7 @@ impl<'a> Drains<'a> {
 
 /// Returns the highest number of hosts that were drained at one time, and at least 1.
 pub(super) fn peak(records: &[Arc<ActionRecord>]) -> usize {
-    let mut drained = HashMap::<&TargetId, HashSet<_>>::new();
+    let mut drained = HashMap::<&TargetId, HashSet<_>>::default();
     let mut peak = 1;
     // A host gets a slot at the instant at which another leaves it, and their records have any
     // order.

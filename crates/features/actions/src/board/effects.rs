@@ -1,17 +1,18 @@
 //! The rules in effect for a host: "drained since 12:51", "rule restart held back by `at_most`".
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::BTreeSet,
     sync::{Arc, OnceLock},
 };
 
-use heartprobe_fleet::{Fleet, TargetId};
+use heartprobe_fleet::{Fleet, ServiceId, TargetId};
 use heartprobe_live::{
     action_reports::{ActionEffect, ActionMethod, ActionStep, EffectKind},
     events::Subject,
     fleet_cache::FleetCache,
     incidents::report::rfc3339,
 };
+use imbl::OrdSet;
 use probe_common::index::TargetIndex;
 
 use super::{
@@ -50,59 +51,81 @@ impl RuleLimit {
 pub struct RuleEffects {
     rule: Arc<str>,
     method: ActionMethod,
-    /// Each with the limit that holds the action back, if any.
-    subjects: Vec<(Subject, Option<RuleLimit>)>,
-    /// The positions in `subjects`. Readers build it, so that it delays no action.
-    by_target: OnceLock<HashMap<TargetId, Vec<usize>>>,
+    active: OrdSet<Subject>,
+    /// A follower only presumes these, so they count only if they are not active.
+    held_back: Vec<(Subject, RuleLimit)>,
+    /// The positions in `held_back`. Readers build it, so that it delays no action.
+    by_target: OnceLock<foldhash::HashMap<TargetId, Vec<usize>>>,
     /// The groups in which [`RuleLimit::NoneUp`] holds the rule back. Readers build this too.
     silent_groups: OnceLock<BTreeSet<Arc<str>>>,
-    /// The number of each active subject's host, with the subject's position.
-    drained: FleetCache<Vec<(TargetIndex, usize)>>,
+    /// The number of each active subject's host.
+    hosts: FleetCache<Vec<Option<TargetIndex>>>,
 }
 
 impl RuleEffects {
-    /// Lists the subjects of a rule, each with the limit that holds its action back, if any.
+    /// Lists the subjects that a rule acts on, and those that a limit holds back.
     pub fn new(
         rule: Arc<str>,
         method: ActionMethod,
-        subjects: Vec<(Subject, Option<RuleLimit>)>,
+        active: OrdSet<Subject>,
+        held_back: Vec<(Subject, RuleLimit)>,
     ) -> Self {
         Self {
             rule,
             method,
-            subjects,
+            active,
+            held_back,
             by_target: OnceLock::new(),
             silent_groups: OnceLock::new(),
-            drained: FleetCache::default(),
+            hosts: FleetCache::default(),
         }
     }
 
     /// Returns the effects while the rule is suspended, and so no limit applies.
     #[must_use]
     pub fn without_limits(&self) -> Self {
-        let active = self.subjects.iter().filter(|(_, limit)| limit.is_none());
-        Self::new(self.rule.clone(), self.method, active.cloned().collect())
+        Self::new(self.rule.clone(), self.method, self.active.clone(), Vec::new())
     }
 
-    fn of_target(&self, target: &TargetId) -> impl Iterator<Item = &(Subject, Option<RuleLimit>)> {
+    /// Returns whether both say the same.
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.rule == other.rule
+            && self.method == other.method
+            && self.active == other.active
+            && self.held_back == other.held_back
+    }
+
+    /// Returns a host and its services, each with the limit that holds its action back, if any.
+    fn of_target(&self, target: &TargetId) -> Vec<(Subject, Option<RuleLimit>)> {
+        let host = Subject::Target(target.clone());
+        let first = Subject::Service(ServiceId { target: target.clone(), service: Arc::default() });
+        let services = self.active.range(first..).take_while(|one| one.target() == target);
+        let active = self.active.get(&host).into_iter().chain(services);
+        let mut found: Vec<_> = active.map(|subject| (subject.clone(), None)).collect();
         let by_target = self.by_target.get_or_init(|| {
-            let mut by_target = HashMap::<_, Vec<_>>::new();
-            for (position, (subject, _)) in self.subjects.iter().enumerate() {
-                let positions = by_target.entry(subject.target().clone()).or_default();
-                positions.push(position);
+            let mut by_target = foldhash::HashMap::<_, Vec<_>>::default();
+            for (position, (subject, _)) in self.held_back.iter().enumerate() {
+                by_target.entry(subject.target().clone()).or_default().push(position);
             }
             by_target
         });
-        let positions = by_target.get(target).into_iter().flatten();
-        positions.map(|&position| &self.subjects[position])
+        for &position in by_target.get(target).into_iter().flatten() {
+            let (subject, limit) = &self.held_back[position];
+            if !self.active.contains(subject) {
+                found.push((subject.clone(), Some(*limit)));
+            }
+        }
+        found
     }
 
     fn silent_groups(&self) -> &BTreeSet<Arc<str>> {
         self.silent_groups.get_or_init(|| {
-            let spared =
-                self.subjects.iter().filter(|(_, limit)| *limit == Some(RuleLimit::NoneUp));
             let mut groups = BTreeSet::new();
-            groups.extend(spared.map(|(subject, _)| subject.target().group.clone()));
+            for (subject, limit) in &self.held_back {
+                if *limit == RuleLimit::NoneUp && !self.active.contains(subject) {
+                    groups.insert(subject.target().group.clone());
+                }
+            }
             groups
         })
     }
@@ -187,13 +210,13 @@ impl ActionBoard {
         let mut effects = Vec::new();
         for rule in rules.iter() {
             let entries = rule.of_target(target);
-            effects.extend(entries.map(|entry| rule.describe(entry, &self.log)));
+            effects.extend(entries.iter().map(|entry| rule.describe(entry, &self.log)));
         }
         let since = |run: &[Arc<ActionRecord>]| {
             let service = run[0].service.as_deref();
             down_since(service.filter(|_| run[0].method == ActionMethod::AgentRestart)?)
         };
-        let restarts = self.of_outage(target, since, |_| false).concat();
+        let restarts = self.of_outage(self.log.of_target(target), since, |_| false).concat();
         let restarts = Attempts::of(restarts.iter().map(Arc::as_ref));
         effects.extend(restarts.iter().map(effect_of));
         effects
@@ -202,15 +225,15 @@ impl ActionBoard {
     /// Returns whether the rule of a record acts on its subject now.
     pub(super) fn is_in_effect(&self, record: &ActionRecord) -> bool {
         self.effects.load().iter().any(|rule| {
-            let mut entries = rule.of_target(&record.target);
-            entries.any(|(subject, limit)| limit.is_none() && rule.is_about(subject, record))
+            let mut entries = rule.of_target(&record.target).into_iter();
+            entries.any(|(subject, limit)| limit.is_none() && rule.is_about(&subject, record))
         })
     }
 
     /// Returns the limit that keeps the rule of a record from acting on its subject now.
     pub(super) fn limit_on(&self, record: &ActionRecord) -> Option<RuleLimit> {
         self.effects.load().iter().find_map(|rule| {
-            let mut entries = rule.of_target(&record.target);
+            let mut entries = rule.of_target(&record.target).into_iter();
             entries.find(|(subject, _)| rule.is_about(subject, record))?.1
         })
     }
@@ -235,22 +258,23 @@ impl ActionBoard {
         let rules = self.effects.load();
         let mut all = Vec::new();
         for rule in rules.iter().filter(|rule| rule.method == ActionMethod::Drain) {
-            let active = rule.drained.get(fleet, || {
-                let active = rule.subjects.iter().zip(0..);
-                let active = active.filter(|((_, limit), _)| limit.is_none());
-                let found = active.filter_map(|((subject, _), position)| {
-                    Some((fleet.find(subject.target())?, position))
-                });
-                found.collect()
+            let hosts = rule.hosts.get(fleet, || {
+                rule.active.iter().map(|subject| fleet.find(subject.target())).collect()
             });
-            let has_worked = |position: usize| {
-                let run = rule.current_run(&rule.subjects[position].0, &self.log);
-                run.last().is_none_or(|last| last.step != ActionStep::Failed)
+            // Most rules have never failed, which spares a search of the log for each host.
+            let may_have_failed = self.log.has_failure_of(&rule.rule);
+            let has_failed = |subject| {
+                let run = rule.current_run(subject, &self.log);
+                run.last().is_some_and(|last| last.step == ActionStep::Failed)
             };
-            let drained = active.iter();
-            let drained =
-                drained.filter(|&&(index, position)| is_wanted(index) && has_worked(position));
-            all.extend(drained.map(|&(index, _)| index));
+            for (subject, &host) in rule.active.iter().zip(hosts.iter()) {
+                if let Some(host) = host
+                    && is_wanted(host)
+                    && !(may_have_failed && has_failed(subject))
+                {
+                    all.push(host);
+                }
+            }
         }
         all.sort_unstable();
         all.dedup();

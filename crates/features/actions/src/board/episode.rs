@@ -7,8 +7,9 @@
 //!
 //! Each service has its own story: an incident has no actions for the services of another one.
 
-use std::{collections::HashMap, sync::Arc};
+use std::sync::Arc;
 
+use foldhash::{HashMap, HashSet};
 use heartprobe_fleet::TargetId;
 use heartprobe_incidents::{Incident, IncidentKind};
 use heartprobe_live::{
@@ -87,28 +88,27 @@ fn is_related(run: &[Arc<ActionRecord>], incident: &Incident) -> bool {
 }
 
 impl ActionBoard {
-    /// Returns the runs of a host's actions that belong to an outage. `since` gives the beginning
+    /// Returns the runs in a host's `records` that belong to an outage. `since` gives the beginning
     /// of the outage, or `None` for a run that has nothing to do with it. A run that `is_claimed`
     /// belongs to an earlier incident.
     pub(super) fn of_outage(
         &self,
-        host: &TargetId,
+        records: Records,
         since: impl Fn(&[Arc<ActionRecord>]) -> Option<u64>,
         is_claimed: impl Fn(&[Arc<ActionRecord>]) -> bool,
     ) -> Vec<Records> {
         let mut found = Vec::new();
-        for action in by_action(self.log.of_target(host)) {
-            let mut is_in_effect = self.is_in_effect(&action[0]);
+        for action in by_action(records) {
             let mut earliest = u64::MAX;
             let first = found.len();
-            for run in runs(&action).rev() {
-                let is_over = !std::mem::take(&mut is_in_effect);
+            for (age, run) in runs(&action).rev().enumerate() {
                 let Some(since) = since(run) else {
                     continue;
                 };
                 let last = run[run.len() - 1].time;
                 let is_old = last.saturating_add(RELAPSE) < earliest.min(since);
-                if is_over && (is_old || is_claimed(run)) {
+                let is_over = || age > 0 || !self.is_in_effect(&run[0]);
+                if (is_old || is_claimed(run)) && is_over() {
                     break;
                 }
                 earliest = run[0].time;
@@ -125,53 +125,49 @@ impl ActionBoard {
         let headline = &incident.headline;
         let end = headline.ended.map_or(u64::MAX, |end| end.saturating_add(CLOCK_ERROR));
         let recovered = incident.recovered.unwrap_or(end);
-        let mut hosts = self.unnamed_members(incident, end);
-        hosts.extend(incident.members.iter().cloned());
-        hosts.sort_unstable();
-        hosts.dedup();
+        let mut named: Vec<_> = incident.members.iter().collect();
+        named.sort_unstable();
+        let named = named.into_iter().map(TargetId::key);
+        let mut keys: Vec<_> = named.chain(self.unnamed_members(incident, end)).collect();
+        let mut seen = HashSet::default();
+        keys.retain(|&key| seen.insert(key));
         let earlier = earlier_outages(others, headline.since);
-        let runs = hosts.iter().flat_map(|host| {
+        let runs = keys.into_iter().flat_map(|key| {
             let since = |run: &[Arc<ActionRecord>]| {
                 (run[0].time <= recovered && is_related(run, incident)).then_some(headline.since)
             };
             let is_claimed = |run: &[Arc<ActionRecord>]| {
-                earlier.get(host).into_iter().flatten().any(|outage| {
+                earlier.get(&run[0].target).into_iter().flatten().any(|outage| {
                     Some(run[run.len() - 1].time) <= outage.headline.ended
                         && is_related(run, outage)
                 })
             };
-            self.of_outage(host, since, is_claimed)
+            self.of_outage(self.log.of_key(key), since, is_claimed)
         });
         let mut records: Records = runs.flatten().filter(|record| record.time < end).collect();
         records.sort_by_key(|record| record.time);
         records
     }
 
-    /// Finds the hosts with recent records that an incident affects, but does not name. It searches
-    /// the log, which is mostly far shorter than a large outage.
-    fn unnamed_members(&self, incident: &Incident, end: u64) -> Vec<TargetId> {
-        let is_of_groups = incident.headline.short_group().is_some();
-        if !is_of_groups && incident.peak as usize <= incident.members.len() {
-            return Vec::new();
-        }
+    /// Returns the keys of the hosts with recent records that an incident affects, but may not name.
+    fn unnamed_members(&self, incident: &Incident, end: u64) -> Vec<u64> {
         let start = incident.headline.since.saturating_sub(RELAPSE);
-        let recent = self.log.within((start, 0)..(end, 0));
-        let hosts = recent.iter().map(|(_, record)| &record.target);
-        if is_of_groups {
+        if incident.headline.short_group().is_some() {
+            let recent = self.log.within((start, 0)..(end, 0));
+            let hosts = recent.iter().map(|(_, record)| &record.target);
             let hosts = hosts.filter(|host| incident.groups.contains(&*host.group));
-            return hosts.cloned().collect();
+            hosts.map(TargetId::key).collect()
+        } else if incident.peak as usize > incident.members.len() {
+            self.log.with_records(incident.keys.iter().copied(), &(start..end))
+        } else {
+            Vec::new()
         }
-        let hosts = hosts.filter(|host| !host.group.is_empty());
-        let hosts: HashMap<_, _> = hosts.map(|host| (host.key(), host)).collect();
-        let affected = incident.keys.iter().take_while(|_| !hosts.is_empty());
-        let affected = affected.filter_map(|key| hosts.get(key));
-        affected.map(|&host| host.clone()).collect()
     }
 }
 
 /// Returns the outages of each host that were closed shortly before `since`.
 fn earlier_outages(incidents: &Incidents, since: u64) -> HashMap<&TargetId, Vec<&Incident>> {
-    let mut outages = HashMap::<_, Vec<&Incident>>::new();
+    let mut outages = HashMap::<_, Vec<&Incident>>::default();
     for incident in incidents.ended() {
         let end = incident.headline.ended.unwrap_or_default();
         if end.saturating_add(RELAPSE) < since {

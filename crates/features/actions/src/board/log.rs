@@ -1,11 +1,12 @@
 //! The newest steps of all actions, in memory.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, BTreeSet},
     ops::Range,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use foldhash::HashMap;
 use heartprobe_fleet::TargetId;
 use heartprobe_live::action_reports::{ActionMethod, ActionStep, LogPosition};
 use tokio::sync::watch;
@@ -35,6 +36,8 @@ struct Records {
     arrivals: BTreeMap<u64, Arc<ActionRecord>>,
     /// By [`TargetId::key`], each with its number of arrival, oldest first.
     by_target: HashMap<u64, Vec<(u64, Arc<ActionRecord>)>>,
+    /// The rules that have had a record of a failure.
+    failed_rules: BTreeSet<Arc<str>>,
 }
 
 impl ActionLog {
@@ -120,9 +123,32 @@ impl ActionLog {
 
     /// Returns the records of a host and its services, or of an incident, oldest first.
     pub fn of_target(&self, target: &TargetId) -> Vec<Arc<ActionRecord>> {
+        self.of_key(target.key())
+    }
+
+    /// Works like [`Self::of_target`], for a [`TargetId::key`].
+    pub fn of_key(&self, key: u64) -> Vec<Arc<ActionRecord>> {
         let records = self.records();
-        let found = records.by_target.get(&target.key()).into_iter().flatten();
+        let found = records.by_target.get(&key).into_iter().flatten();
         found.map(|(_, record)| record.clone()).collect()
+    }
+
+    /// Returns those `keys` of hosts that have a record within a `period`.
+    pub fn with_records(&self, keys: impl Iterator<Item = u64>, period: &Range<u64>) -> Vec<u64> {
+        let records = self.records();
+        if records.by_target.is_empty() {
+            return Vec::new();
+        }
+        let has_record = |key: &u64| {
+            let mut found = records.by_target.get(key).into_iter().flatten();
+            found.any(|(_, record)| period.contains(&record.time))
+        };
+        keys.filter(has_record).collect()
+    }
+
+    /// Returns whether the log may have a failure of this rule.
+    pub fn has_failure_of(&self, rule: &str) -> bool {
+        self.records().failed_rules.contains(rule)
     }
 }
 
@@ -140,6 +166,9 @@ impl Records {
     }
 
     fn insert(&mut self, key: u64, number: u64, record: Arc<ActionRecord>) {
+        if record.step == ActionStep::Failed {
+            self.failed_rules.insert(record.rule.clone());
+        }
         self.by_time.insert((record.time, number), record.clone());
         self.arrivals.insert(number, record.clone());
         let known = self.by_target.entry(key).or_default();

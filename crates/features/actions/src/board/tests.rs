@@ -166,8 +166,8 @@ fn restarts_of_an_incident_that_has_closed_are_not_counted_again() {
 }
 
 fn drains(board: &ActionBoard, names: &[&str]) {
-    let subjects = names.iter().map(|name| (Subject::Target(host(name)), None));
-    let rule = RuleEffects::new("drain".into(), Drain, subjects.collect());
+    let subjects = names.iter().map(|name| Subject::Target(host(name)));
+    let rule = RuleEffects::new("drain".into(), Drain, subjects.collect(), Vec::new());
     board.effects.store(vec![rule.into()].into());
 }
 
@@ -312,8 +312,12 @@ fn effects_describe_only_the_current_action() {
     ]);
     let effects = |limit, down_since: Option<u64>| {
         let rule = |name: &str, method, limit| {
-            let subjects = vec![(Subject::Target(host("a")), limit)];
-            Arc::new(RuleEffects::new(name.into(), method, subjects))
+            let subject = Subject::Target(host("a"));
+            let (active, held_back) = match limit {
+                Some(limit) => (imbl::ordset![], vec![(subject, limit)]),
+                None => (imbl::ordset![subject], Vec::new()),
+            };
+            Arc::new(RuleEffects::new(name.into(), method, active, held_back))
         };
         let rules = vec![rule("drain", Drain, None), rule("restart", Command, limit)];
         board.effects.store(rules.into());

@@ -1,5 +1,3 @@
-use std::collections::BTreeSet;
-
 use heartprobe_config::testing;
 use heartprobe_live::events::Subject;
 
@@ -84,7 +82,7 @@ fn templates_produce_valid_input() {
         let fleet = config.take_fleet(|_| None);
         let (_, target) = fleet.iter().next().unwrap();
         let out = crate::kinds::rule_targets::RuleTargets {
-            active: BTreeSet::from([Subject::Target(fleet.id_of(target))]),
+            active: imbl::ordset![Subject::Target(fleet.id_of(target))],
             ..Default::default()
         };
         let Action::File(file) = &rule.action else {

@@ -16,6 +16,8 @@
 //! Within a rank, a host that is out keeps its place. It has nearly always matched longest too, but
 //! that time is lost in a restart, and two equal hosts gain nothing by changing places.
 
+use std::collections::BTreeMap;
+
 use heartprobe_live::events::Subject;
 use heartprobe_time::Moment;
 
@@ -193,15 +195,29 @@ impl Pool<'_> {
         hosts.filter(|(_, host)| is_counted(*host)).count()
     }
 
-    /// Returns the ranks and positions of the hosts, in the order in which they get the places.
-    fn ranked(&self, exempts: bool) -> impl Iterator<Item = (Rank, usize)> {
-        let hosts = self.hosts.iter().enumerate();
-        let ranked = hosts.filter_map(|(number, (name, host))| {
-            Some((host.rank(exempts)?, !host.is_out, host.claim, *name, number))
-        });
-        let mut ranked: Vec<_> = ranked.collect();
-        ranked.sort_unstable();
-        ranked.into_iter().map(|(rank, .., number)| (rank, number))
+    /// Returns the positions of the hosts of each rank.
+    fn by_rank(&self, exempts: bool) -> BTreeMap<Rank, Vec<usize>> {
+        let mut by_rank = BTreeMap::<_, Vec<_>>::new();
+        for (number, (_, host)) in self.hosts.iter().enumerate() {
+            if let Some(rank) = host.rank(exempts) {
+                by_rank.entry(rank).or_default().push(number);
+            }
+        }
+        by_rank
+    }
+
+    /// Puts the hosts of a rank into the order in which they get the `free` places.
+    fn order(&self, rank: Rank, numbers: &mut [usize], free: usize) {
+        let key = |&number: &usize| {
+            let (name, host) = self.hosts[number];
+            (!host.is_out, host.claim, name)
+        };
+        if matches!(rank, Rank::Working | Rank::Flapping) {
+            numbers.sort_unstable_by_key(key);
+        } else if free < numbers.len() {
+            // None of these hosts serves, so it only matters which of them get a place.
+            numbers.select_nth_unstable_by_key(free, key);
+        }
     }
 
     /// Decides which hosts are out.
@@ -215,9 +231,9 @@ impl Pool<'_> {
             2 * self.flapping < self.size && self.count(PoolHost::has_failed) == 0;
 
         let exempts = self.count(PoolHost::is_down_in_window) < self.size;
-        let with_rank = |rank| self.count(|host| host.rank(exempts) == Some(rank));
+        let by_rank = self.by_rank(exempts);
         let places = limits.limit(self.size);
-        let spare = self.size - with_rank(Rank::DownInWindow);
+        let spare = self.size - by_rank.get(&Rank::DownInWindow).map_or(0, Vec::len);
         let mut free = places.min(spare.saturating_sub(is_limited.into()));
         if self.is_incomplete {
             // The limit is too low, and must not put a host back into service.
@@ -236,41 +252,46 @@ impl Pool<'_> {
             held_back: None,
         };
         let mut placements: Vec<_> = self.hosts.iter().map(in_service).collect();
-        for (rank, number) in self.ranked(exempts) {
-            let host = self.hosts[number].1;
-            let is_up = host.health == Health::Up;
-            let may_be_up = host.health.may_serve();
-            let is_last = is_up && up == 1 || may_be_up && maybe_up == 1;
-            let keeps_place = self.is_incomplete && host.is_out;
-            let is_needed = match rank {
-                _ if is_last => true,
-                Rank::Working => free <= unplaced_dead && !keeps_place,
-                Rank::Flapping => !spares_flapping,
-                _ => false,
-            };
-            let has_matched = matches!(host.claim, Some(Claim::Matched(_)));
-            let (is_refused, limit) = match rank {
-                Rank::DownInWindow => (false, None),
-                // Nothing has failed, so this is no limit to warn of.
-                Rank::Working if all_in_window => (true, None),
-                _ if all_dead || none_up && rank != Rank::Dead => (true, Some(RuleLimit::NoneUp)),
-                _ if is_limited && is_needed || free == 0 => (true, Some(RuleLimit::AtMost)),
-                _ => {
-                    free -= 1;
-                    (false, None)
-                }
-            };
-            // Without a fresh match, a host takes its place but is left as it is.
-            let may_leave = has_matched && host.matches == Match::Fresh;
-            if is_refused {
-                placements[number] = Placement {
-                    traffic: host.in_service(none_up, has_matched),
-                    held_back: limit.filter(|_| has_matched),
+        for (rank, mut numbers) in by_rank {
+            self.order(rank, &mut numbers, free);
+            for number in numbers {
+                let host = self.hosts[number].1;
+                let is_up = host.health == Health::Up;
+                let may_be_up = host.health.may_serve();
+                let is_last = is_up && up == 1 || may_be_up && maybe_up == 1;
+                let keeps_place = self.is_incomplete && host.is_out;
+                let is_needed = match rank {
+                    _ if is_last => true,
+                    Rank::Working => free <= unplaced_dead && !keeps_place,
+                    Rank::Flapping => !spares_flapping,
+                    _ => false,
                 };
-            } else if host.is_out || may_leave {
-                placements[number].traffic = Traffic::Off;
-                up -= usize::from(is_up);
-                maybe_up -= usize::from(may_be_up);
+                let has_matched = matches!(host.claim, Some(Claim::Matched(_)));
+                let (is_refused, limit) = match rank {
+                    Rank::DownInWindow => (false, None),
+                    // Nothing has failed, so this is no limit to warn of.
+                    Rank::Working if all_in_window => (true, None),
+                    _ if all_dead || none_up && rank != Rank::Dead => {
+                        (true, Some(RuleLimit::NoneUp))
+                    }
+                    _ if is_limited && is_needed || free == 0 => (true, Some(RuleLimit::AtMost)),
+                    _ => {
+                        free -= 1;
+                        (false, None)
+                    }
+                };
+                // Without a fresh match, a host takes its place but is left as it is.
+                let may_leave = has_matched && host.matches == Match::Fresh;
+                if is_refused {
+                    placements[number] = Placement {
+                        traffic: host.in_service(none_up, has_matched),
+                        held_back: limit.filter(|_| has_matched),
+                    };
+                } else if host.is_out || may_leave {
+                    placements[number].traffic = Traffic::Off;
+                    up -= usize::from(is_up);
+                    maybe_up -= usize::from(may_be_up);
+                }
             }
         }
         PoolPlan { placements, may_serve }

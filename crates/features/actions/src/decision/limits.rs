@@ -8,6 +8,7 @@ use std::{
 
 use heartprobe_live::events::Subject;
 use heartprobe_time::Moment;
+use imbl::OrdSet;
 
 use crate::board::effects::RuleLimit;
 
@@ -81,7 +82,8 @@ impl RuleDecision {
 /// The targets and services that a rule acts on. It enforces `per_minute`.
 #[derive(Clone, Debug, Default)]
 pub struct ActiveSubjects {
-    subjects: BTreeSet<Subject>,
+    /// Readers get a copy after each change, so copies share their unchanged parts.
+    subjects: OrdSet<Subject>,
     /// When and in which group the rule began to act, within the last minute.
     starts: VecDeque<(Moment, Arc<str>)>,
     /// The number of these starts in each group that has any.
@@ -89,7 +91,7 @@ pub struct ActiveSubjects {
 }
 
 impl ActiveSubjects {
-    pub const fn all(&self) -> &BTreeSet<Subject> {
+    pub const fn all(&self) -> &OrdSet<Subject> {
         &self.subjects
     }
 
@@ -117,7 +119,7 @@ impl ActiveSubjects {
     /// Adds a subject whose action began at `since`.
     pub fn start(&mut self, subject: Subject, since: Moment, now: Moment) {
         let group = subject.target().group.clone();
-        if self.subjects.insert(subject) && now < since + MINUTE {
+        if self.subjects.insert(subject).is_none() && now < since + MINUTE {
             *self.starts_by_group.entry(group.clone()).or_default() += 1;
             self.starts.push_back((since, group));
         }
@@ -125,6 +127,6 @@ impl ActiveSubjects {
 
     /// Returns whether the rule acted on the subject.
     pub fn end(&mut self, subject: &Subject) -> bool {
-        self.subjects.remove(subject)
+        self.subjects.remove(subject).is_some()
     }
 }

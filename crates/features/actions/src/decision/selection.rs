@@ -15,6 +15,7 @@ use std::{
 
 use heartprobe_live::events::Subject;
 use heartprobe_time::{Moment, nanos};
+use imbl::OrdSet;
 
 use super::{
     coverage::GroupCoverage,
@@ -103,7 +104,7 @@ pub struct Selection {
 
 impl Selection {
     /// Returns the subjects that the rule acts on.
-    pub const fn active(&self) -> &BTreeSet<Subject> {
+    pub const fn active(&self) -> &OrdSet<Subject> {
         self.active.all()
     }
 

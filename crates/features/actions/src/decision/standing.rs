@@ -101,6 +101,15 @@ impl Standing {
         }
     }
 
+    /// Returns whether it has failed, and has a claim to a place by fresh evidence.
+    pub const fn has_settled_failure(self) -> bool {
+        matches!(self.host.health, Health::Zombie | Health::Dead)
+            && matches!(self.host.claim, Some(Claim::Matched(_)))
+            && matches!(self.host.matches, Match::Fresh)
+            && !matches!(self.reason, Some((ReportedState::Lossy, _)))
+            && !self.is_new
+    }
+
     /// Returns whether there is nothing to remember.
     pub fn is_plain(self) -> bool {
         self == Self::default()

@@ -3,7 +3,7 @@
 //! A drain is recorded when the rule decides, because most load balancers ask and get no order.
 //! Commands and webhooks are recorded when an attempt begins.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use heartprobe_live::{
     action_reports::{ActionMethod, ActionStep},
@@ -12,6 +12,7 @@ use heartprobe_live::{
 };
 use heartprobe_os::clock;
 use heartprobe_verdicts::agent_note::RestartPhase;
+use imbl::{OrdSet, ordset::DiffItem};
 use probe_common::siphash::identity;
 
 use crate::{
@@ -22,6 +23,20 @@ use crate::{
 
 /// How many characters of an error are kept.
 const MAX_ERROR: usize = 200;
+
+/// Returns the actions that end, and then those that start. A slot is thus never taken twice.
+fn changes<'a>(
+    before: &'a OrdSet<Subject>,
+    now: &'a OrdSet<Subject>,
+) -> Vec<(&'a Subject, ActionPhase)> {
+    let changes = before.diff(now).map(|change| match change {
+        DiffItem::Remove(subject) => (subject, ActionPhase::End),
+        DiffItem::Add(subject) => (subject, ActionPhase::Start),
+    });
+    let mut changes: Vec<_> = changes.collect();
+    changes.sort_by_key(|(_, phase)| *phase == ActionPhase::Start);
+    changes
+}
 
 /// Records the steps of one rule. A dry run does nothing, and so leaves no record.
 pub struct RuleRecorder<'a> {
@@ -45,12 +60,9 @@ impl<'a> RuleRecorder<'a> {
     }
 
     /// Notes that other subjects are out of service than `before`.
-    pub fn drained(&self, before: &BTreeSet<Subject>, now: &BTreeSet<Subject>) {
-        for subject in before.difference(now) {
-            self.add(self.record(subject, ActionStep::Ended));
-        }
-        for subject in now.difference(before) {
-            self.add(self.record(subject, ActionStep::Started));
+    pub fn drained(&self, before: &OrdSet<Subject>, now: &OrdSet<Subject>) {
+        for (subject, phase) in changes(before, now) {
+            self.add(self.record(subject, step_of(phase)));
         }
     }
 
@@ -114,11 +126,8 @@ impl<'a> RuleRecorder<'a> {
 
     /// Notes the result of replacing a file that had the hosts `before`.
     pub fn file_written(&self, before: &RuleTargets, wanted: &RuleTargets, error: Option<&str>) {
-        for subject in wanted.active.difference(&before.active) {
-            self.result(subject, ActionPhase::Start, error);
-        }
-        for subject in before.active.difference(&wanted.active) {
-            self.result(subject, ActionPhase::End, error);
+        for (subject, phase) in changes(&before.active, &wanted.active) {
+            self.result(subject, phase, error);
         }
     }
 

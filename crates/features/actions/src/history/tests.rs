@@ -36,7 +36,7 @@ fn play(rule: &ActionRule, attempts: &[(ActionPhase, bool)]) -> Vec<ActionStep> 
     let recorder = RuleRecorder::new(&board.log, rule);
     for order in attempts.chunk_by(|one, next| one.0 == next.0) {
         let phase = order[0].0;
-        let mut change = [[].into(), [subject.clone()].into()];
+        let mut change = [imbl::ordset![], imbl::ordset![subject.clone()]];
         change.rotate_left(usize::from(phase == End));
         if rule.action.policy().steers {
             recorder.drained(&change[0], &change[1]);
@@ -90,7 +90,8 @@ fn file_that_cannot_be_written_fails_for_the_hosts_that_should_change() {
     let rule = balancer();
     let recorder = RuleRecorder::new(&board.log, &rule);
     let before = RuleTargets::default();
-    let wanted = RuleTargets { active: [Subject::Target(host())].into(), ..RuleTargets::default() };
+    let wanted =
+        RuleTargets { active: imbl::ordset![Subject::Target(host())], ..RuleTargets::default() };
     recorder.drained(&before.active, &wanted.active);
     for error in [Some("full"), Some("full"), None] {
         recorder.file_written(&before, &wanted, error);

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use arc_swap::ArcSwapOption;
 use heartprobe_fleet::Fleet;
 use heartprobe_live::events::Subject;
+use imbl::OrdSet;
 
 /// For up to this long, a monitor without saved state leaves a file or a server as it is, until it
 /// has judged the targets.
@@ -16,12 +17,12 @@ pub struct RuleTargets {
     /// The fleet for which the rule has decided. A newer one may have hosts that must not serve yet.
     pub fleet: Option<Arc<Fleet>>,
     /// The targets that the rule acts on.
-    pub active: BTreeSet<Subject>,
+    pub active: OrdSet<Subject>,
     /// The new targets whose services have not been heard.
     pub unheard: BTreeSet<Subject>,
     /// The targets that have to serve, whatever their verdict. Only for HAProxy's agent check,
     /// because HAProxy remembers that it has drained them.
-    pub tolerated: BTreeSet<Subject>,
+    pub tolerated: OrdSet<Subject>,
     /// Whether the rule was removed.
     pub is_removed: bool,
 }

@@ -251,3 +251,28 @@ fn per_minute_counts_drains_for_each_group_and_commands_for_the_whole_rule() {
         assert_eq!(pool.active(55).len(), 2 + usize::from(is_balancer));
     }
 }
+
+#[test]
+fn drain_that_per_minute_has_deferred_waits_for_fresh_evidence() {
+    let mut rule = balancer();
+    rule.limits = ActionLimits { at_most: 50, per_minute: 1 };
+    let mut pool = Pool::new(rule);
+    pool.set(0, [Zombie, Dead]);
+    pool.set(1, [Zombie, Dead]);
+    assert_eq!(pool.active(58), ["0"]);
+    pool.actor.observation.interrupt(pool.now);
+    assert_eq!(pool.active(10), ["0"]);
+    assert_eq!(pool.active(30), ["0", "1"]);
+}
+
+#[test]
+fn window_frees_the_slot_of_a_host_that_has_long_been_drained() {
+    let mut pool = Pool::new(balancer());
+    pool.set(0, [Zombie, Dead]);
+    pool.set(1, [Zombie, Dead]);
+    assert_eq!(pool.active(30), ["0"]);
+    assert_eq!(pool.answer(1), "up 100%");
+    pool.set_window(0, true);
+    assert_eq!(pool.active(1), ["0", "1"]);
+    assert_eq!(pool.answer(1), "up 0%");
+}

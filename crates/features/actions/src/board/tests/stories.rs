@@ -35,8 +35,8 @@ fn open_incident_counts_the_hosts_that_are_drained_now() {
     drain_all(&ALL[1..3], 3, Ended);
     assert_eq!(tried(&board, &incident), "all drains were lifted at 04:26:43");
 
-    let held_back = ALL.map(|name| (Subject::Target(host(name)), Some(RuleLimit::NoneUp)));
-    let rule = RuleEffects::new("drain".into(), Drain, held_back.into());
+    let held_back = ALL.map(|name| (Subject::Target(host(name)), RuleLimit::NoneUp));
+    let rule = RuleEffects::new("drain".into(), Drain, imbl::ordset![], held_back.into());
     board.effects.store(vec![rule.into()].into());
     assert_eq!(
         tried(&board, &incident),
@@ -89,8 +89,8 @@ fn end_of_a_drain_hides_no_failure() {
 #[test]
 fn present_limit_is_not_the_cause_of_an_earlier_end() {
     let board = board(&[(1, Drain, Started), (2, Drain, Ended)]);
-    let relapsed = vec![(Subject::Target(host("a")), Some(RuleLimit::AtMost))];
-    let rule = RuleEffects::new("drain".into(), Drain, relapsed);
+    let relapsed = vec![(Subject::Target(host("a")), RuleLimit::AtMost)];
+    let rule = RuleEffects::new("drain".into(), Drain, imbl::ordset![], relapsed);
     board.effects.store(vec![rule.into()].into());
     assert_eq!(
         tried(&board, &outage_of(&["a"])),

@@ -230,7 +230,7 @@ proptest! {
             let before = selection.active().clone();
             let decision = selection.decide(limits, wait * SECOND, &members_seen_within(recovery * SECOND, size), &candidates, now);
             let active = selection.active();
-            prop_assert!(active.is_subset(&not_up), "a host that is up is left alone");
+            prop_assert!(active.iter().all(|subject| not_up.contains(subject)), "a host that is up is left alone");
             starts.extend(decision.started.iter().map(|_| now));
             for subject in &decision.started {
                 follower.take_over(subject.clone(), Some(now), now);
@@ -242,7 +242,7 @@ proptest! {
             prop_assert!(active.len() <= (size * usize::from(at_most) / 100).max(1));
             let recent = starts.iter().filter(|start| Duration::from_nanos(now - **start) < MINUTE).count();
             prop_assert!(recent <= per_minute as usize);
-            let mut expected: BTreeSet<_> = before.difference(&decision.ended.iter().cloned().collect()).cloned().collect();
+            let mut expected = before.relative_complement(decision.ended.into());
             expected.extend(decision.started);
             prop_assert_eq!(active, &expected, "every change is told");
             // A host is left out only if a limit is reached, and is counted then.

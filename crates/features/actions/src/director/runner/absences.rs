@@ -3,7 +3,7 @@
 
 use std::{
     cell::LazyCell,
-    collections::{BTreeSet, HashMap, HashSet},
+    collections::{HashMap, HashSet},
     net::IpAddr,
     time::Duration,
 };
@@ -13,6 +13,7 @@ use heartprobe_incidents::register::{ADDRESS_REUSE, REST};
 use heartprobe_live::{events::Subject, overview::Overview};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
+use imbl::OrdSet;
 
 use crate::{
     ActionEvent, ActionRule, Orders,
@@ -80,7 +81,7 @@ impl Absences {
     pub fn hold(
         &mut self,
         (rule, orders): (&ActionRule, &Orders),
-        active: &BTreeSet<Subject>,
+        active: &OrdSet<Subject>,
         candidates: &mut Candidates,
         overview: &Overview<'_>,
         now: Moment,

@@ -8,6 +8,7 @@ use std::{
 use heartprobe_live::events::Subject;
 use heartprobe_time::nanos;
 use heartprobe_verdicts::verdict::State;
+use imbl::OrdSet;
 
 use super::{
     sightings::{new_hosts, sighting},
@@ -34,6 +35,44 @@ struct Member {
     index: Option<SubjectIndex>,
     standing: Standing,
     awaited: AwaitedServices,
+    /// The [digest](RuleView::digest) at the last look, if only a change of it can change the
+    /// standing. That spares the hosts of a large outage most looks. Their evidence may go stale
+    /// unnoticed, so it is checked again before a drain.
+    settled: Option<u64>,
+    /// Whether it is in [`RuleTargets::tolerated`].
+    is_tolerated: bool,
+}
+
+impl Member {
+    const fn new(
+        subject: Subject,
+        index: Option<SubjectIndex>,
+        standing: Standing,
+        awaited: AwaitedServices,
+    ) -> Self {
+        Self { subject, index, standing, awaited, settled: None, is_tolerated: false }
+    }
+
+    /// Returns whether the rule still has evidence against it. If not, it gets another look.
+    fn confirm_evidence(&mut self, view: &RuleView<'_>) -> bool {
+        if self.settled.is_none() {
+            return true;
+        }
+        let reading = self.index.and_then(|index| view.read(index));
+        let has_evidence = reading.is_some_and(|reading| reading.has_evidence);
+        if !has_evidence {
+            self.settled = None;
+        }
+        has_evidence
+    }
+
+    fn set_tolerated(&mut self, is_tolerated: bool, tolerated: &mut OrdSet<Subject>) {
+        match (std::mem::replace(&mut self.is_tolerated, is_tolerated), is_tolerated) {
+            (false, true) => drop(tolerated.insert(self.subject.clone())),
+            (true, false) => drop(tolerated.remove(&self.subject)),
+            _ => {}
+        }
+    }
 }
 
 #[derive(Clone, Default)]
@@ -41,6 +80,8 @@ pub struct BalancerWatch {
     pub active: ActiveSubjects,
     /// In the order of their indexes.
     members: Vec<Member>,
+    /// See [`RuleTargets::tolerated`].
+    tolerated: OrdSet<Subject>,
     /// Whether the members agree with the fleet, the rule and the active subjects.
     is_synced: bool,
     /// How many members of each group flap.
@@ -140,6 +181,7 @@ impl BalancerWatch {
         suspects: &[SubjectIndex],
     ) -> Vec<Subject> {
         let fleet = &view.verdicts.overview.fleet;
+        self.tolerated.clear();
         let known = self.members.drain(..);
         let mut standings: BTreeMap<_, _> =
             known.map(|member| (member.subject, (member.standing, member.awaited))).collect();
@@ -160,7 +202,7 @@ impl BalancerWatch {
             let may_be_unread =
                 standing.host.is_out && fleet.is_incomplete(&subject.target().group);
             if index.map_or(may_be_unread, |index| view.covers(index)) {
-                self.members.push(Member { subject, index, standing, awaited });
+                self.members.push(Member::new(subject, index, standing, awaited));
             } else if standing.host.is_out {
                 gone.push(subject);
             }
@@ -196,7 +238,8 @@ impl BalancerWatch {
             {
                 awaited.note_failure(view.verdicts, reading.host, health == Health::Zombie);
             }
-            Some(last.after(seen, wait, now))
+            let next = last.after(seen, wait, now);
+            Some((next, next.has_settled_failure() && !reading.is_restarting))
         };
         let mut known = self.members.iter().map(|member| member.index).peekable();
         let added = suspects.iter().filter_map(|&index| {
@@ -205,22 +248,31 @@ impl BalancerWatch {
                 return None;
             }
             let mut awaited = AwaitedServices::NONE;
-            let standing = look(index, Standing::default(), &mut awaited);
-            let standing = standing.filter(|new| !new.is_plain())?;
-            let subject = index.subject(fleet)?;
-            let index = Some(index);
-            Some(Member { subject, index, standing, awaited })
+            let (standing, _) = look(index, Standing::default(), &mut awaited)?;
+            if standing.is_plain() {
+                return None;
+            }
+            Some(Member::new(index.subject(fleet)?, Some(index), standing, awaited))
         });
         let added: Vec<_> = added.collect();
         self.members.retain_mut(|member| {
+            // The digest comes first, so that a verdict that changes meanwhile gets another look.
             if let Some(index) = member.index
-                && let Some(next) = look(index, member.standing, &mut member.awaited)
+                && let Some(digest) = view.digest(index)
+                && member.settled != Some(digest)
+                && let Some((next, is_settled)) = look(index, member.standing, &mut member.awaited)
             {
                 has_changed |= std::mem::replace(&mut member.standing, next) != next;
+                member.settled = is_settled.then_some(digest);
             }
-            !member.standing.is_plain()
+            let is_plain = member.standing.is_plain();
+            if is_plain {
+                member.set_tolerated(false, &mut self.tolerated);
+            }
+            !is_plain
         });
         if !added.is_empty() {
+            // Both parts are in order, and this sort merges them.
             self.members.extend(added);
             self.members.sort_by_key(|member| member.index);
             has_changed = true;
@@ -264,21 +316,25 @@ impl BalancerWatch {
             };
             let plan = pool.plan(rule.limits);
             let deferred_before = decision.over_per_minute;
+            let mut is_throttled = !active.may_start_in(&group, rule.limits);
             for (member, placement) in members.into_iter().zip(plan.placements) {
-                let Member { subject, standing, .. } = member;
-                match (placement.traffic == Traffic::Off, standing.host.is_out) {
-                    (true, false) if active.may_start_in(&group, rule.limits) => {
-                        active.start(subject.clone(), now, now);
-                        decision.started.push(subject.clone());
-                        standing.host.is_out = leads;
+                match (placement.traffic == Traffic::Off, member.standing.host.is_out) {
+                    (true, false) if is_throttled => {
+                        decision.hold_back(&member.subject, RuleLimit::PerMinute);
                     }
-                    (true, false) => decision.hold_back(subject, RuleLimit::PerMinute),
+                    (true, false) if member.confirm_evidence(view) => {
+                        active.start(member.subject.clone(), now, now);
+                        is_throttled = !active.may_start_in(&group, rule.limits);
+                        decision.started.push(member.subject.clone());
+                        member.standing.host.is_out = leads;
+                    }
                     (false, true) => {
-                        decision.ended.push(subject.clone());
-                        standing.host.is_out = !leads;
+                        decision.ended.push(member.subject.clone());
+                        member.standing.host.is_out = !leads;
                     }
                     _ => {}
                 }
+                let Member { subject, standing, .. } = member;
                 if let Some(limit) = placement.held_back {
                     decision.hold_back(subject, limit);
                     decision.spares_silent_hosts |=
@@ -288,11 +344,11 @@ impl BalancerWatch {
                 standing.is_new &= plan.may_serve;
                 if standing.is_new {
                     targets.unheard.insert(subject.clone());
-                } else if matches!(rule.action, Action::AgentCheck(_))
-                    && placement.traffic == Traffic::On
-                {
-                    targets.tolerated.insert(subject.clone());
                 }
+                let is_tolerated = !standing.is_new
+                    && placement.traffic == Traffic::On
+                    && matches!(rule.action, Action::AgentCheck(_));
+                member.set_tolerated(is_tolerated, &mut self.tolerated);
             }
             if leads && decision.over_per_minute > deferred_before {
                 self.throttled.push(group);
@@ -302,6 +358,7 @@ impl BalancerWatch {
             active.end(subject);
         }
         targets.active.clone_from(active.all());
+        targets.tolerated.clone_from(&self.tolerated);
         targets
     }
 }

@@ -1,14 +1,12 @@
 //! Decides which targets or services a rule with `trigger: verdicts` acts on.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use heartprobe_fleet::Fleet;
 use heartprobe_incidents::text;
 use heartprobe_live::{events::Subject, overview::Overview};
 use heartprobe_time::Moment;
+use imbl::OrdSet;
 
 use super::{balancer::BalancerWatch, commands::CommandWatch, view::RuleView};
 use crate::{
@@ -46,7 +44,7 @@ pub struct VerdictWatch {
     /// The subjects of the last decision, for readers; `None` before it, and in a dry run.
     pub effects: Option<Arc<RuleEffects>>,
     /// The subjects that the history shows as drained.
-    drained: BTreeSet<Subject>,
+    drained: OrdSet<Subject>,
 }
 
 impl VerdictWatch {
@@ -64,12 +62,12 @@ impl VerdictWatch {
             skipped: [0; 3],
             limit_notes: Vec::new(),
             effects: None,
-            drained: BTreeSet::new(),
+            drained: OrdSet::new(),
         }
     }
 
     /// Returns the subjects that the rule acts on.
-    pub const fn active(&self) -> &BTreeSet<Subject> {
+    pub const fn active(&self) -> &OrdSet<Subject> {
         match &self.decider {
             Decider::Balancer(watch) => watch.active.all(),
             Decider::Command(watch) => watch.selection.active(),
@@ -167,7 +165,7 @@ impl VerdictWatch {
             RuleCoverage::of(rule, &self.fleet)
         });
         let view = RuleView::new(verdicts, coverage, observation);
-        let decision = match &mut self.decider {
+        let mut decision = match &mut self.decider {
             Decider::Balancer(watch) => watch.decide(&view, orders, wait),
             Decider::Command(watch) => watch.decide(&view, orders, wait),
         }?;
@@ -175,7 +173,9 @@ impl VerdictWatch {
             warn_of_limit(rule, coverage, &decision, &mut self.full);
         }
         self.limit_notes = limit_notes(rule, &decision, &self.fleet);
-        self.effects = (!rule.dry_run).then(|| self.effects_of(rule, &decision).into());
+        let held_back = std::mem::take(&mut decision.held_back);
+        let none_up = held_back.iter().filter(|(_, limit)| *limit == RuleLimit::NoneUp).count();
+        self.effects = (!rule.dry_run).then(|| self.effects_of(rule, held_back));
         if wait.is_none() {
             self.full.clear();
             self.skipped = [0; 3];
@@ -184,37 +184,33 @@ impl VerdictWatch {
         if matches!(self.decider, Decider::Balancer(_)) {
             self.record_drained(rule, overview, self.active().clone());
         }
-        let held_back = decision.held_back.iter();
-        let none_up = held_back.filter(|(_, limit)| *limit == RuleLimit::NoneUp);
-        self.skipped =
-            [decision.over_at_most.values().sum(), decision.over_per_minute, none_up.count()];
+        self.skipped = [decision.over_at_most.values().sum(), decision.over_per_minute, none_up];
         Some(decision)
     }
 
     /// Records that no subject is drained any more, because the rule was removed.
     pub fn record_end(&mut self, rule: &ActionRule, overview: &Overview<'_>) {
-        self.record_drained(rule, overview, BTreeSet::new());
+        self.record_drained(rule, overview, OrdSet::new());
     }
 
-    fn record_drained(
-        &mut self,
-        rule: &ActionRule,
-        overview: &Overview<'_>,
-        out: BTreeSet<Subject>,
-    ) {
+    fn record_drained(&mut self, rule: &ActionRule, overview: &Overview<'_>, out: OrdSet<Subject>) {
         let board = ActionBoard::of(overview.own.live);
         RuleRecorder::new(&board.log, rule).drained(&self.drained, &out);
         self.drained = out;
     }
 
-    fn effects_of(&self, rule: &ActionRule, decision: &RuleDecision) -> RuleEffects {
-        let active = self.active().iter().map(|subject| (subject.clone(), None));
-        // A follower presumes what its leader holds back, but knows what is in effect.
-        let held_back = decision.held_back.iter();
-        let held_back = held_back.filter(|(subject, _)| !self.active().contains(subject));
-        let held_back = held_back.map(|(subject, limit)| (subject.clone(), Some(*limit)));
-        let subjects = active.chain(held_back).collect();
-        RuleEffects::new(rule.name.clone(), rule.action.method(), subjects)
+    /// Keeps the last effects if they still hold, because readers have indexed them.
+    fn effects_of(
+        &self,
+        rule: &ActionRule,
+        held_back: Vec<(Subject, RuleLimit)>,
+    ) -> Arc<RuleEffects> {
+        let active = self.active().clone();
+        let effects = RuleEffects::new(rule.name.clone(), rule.action.method(), active, held_back);
+        match &self.effects {
+            Some(last) if last.is_same(&effects) => last.clone(),
+            _ => effects.into(),
+        }
     }
 
     /// Returns whether an order may still start. It can be older than the state of its target, a restart or an outage of the monitor.

@@ -1,7 +1,11 @@
 //! The fleet as a rule with `trigger: verdicts` sees it in one poll.
 
-use std::collections::HashSet;
+use std::{
+    collections::HashSet,
+    hash::{BuildHasher as _, Hash as _, Hasher as _},
+};
 
+use foldhash::quality::FixedState;
 use heartprobe_fleet::{Fleet, Service, ServiceId};
 use heartprobe_live::{
     events::Subject,
@@ -140,6 +144,24 @@ impl<'a> RuleView<'a> {
         flapping
     }
 
+    /// Returns a hash of the verdicts on a subject's host and its services, and of its window.
+    pub fn digest(&self, index: SubjectIndex) -> Option<u64> {
+        let overview = self.verdicts.overview;
+        let (host, in_window) = match index {
+            SubjectIndex::Target(host) => (host, self.is_host_in_window(host)),
+            SubjectIndex::Service(index) => {
+                let service = overview.fleet.service(index)?;
+                (service.target, self.is_service_in_window(index, service))
+            }
+        };
+        let mut hasher = FixedState::default().build_hasher();
+        (overview.verdict(host), in_window).hash(&mut hasher);
+        for &service in overview.fleet.services_by_target().get(host) {
+            overview.service_verdict(service).hash(&mut hasher);
+        }
+        Some(hasher.finish())
+    }
+
     pub fn read(&self, index: SubjectIndex) -> Option<RuleReading> {
         let verdicts = self.verdicts;
         let rule = self.verdicts.rule;
@@ -150,8 +172,7 @@ impl<'a> RuleView<'a> {
             }
             SubjectIndex::Service(index) => {
                 let service = overview.fleet.service(index)?;
-                let in_window = overview.maintenance.contains_key(&service.target)
-                    || self.is_known_dead(index, service);
+                let in_window = self.is_service_in_window(index, service);
                 (service.target, Some(service), verdicts.of_service(index), in_window)
             }
         };
@@ -190,6 +211,11 @@ impl<'a> RuleView<'a> {
         let mut services = self.verdicts.services_of(host);
         window_of_host(&overview.maintenance, host).is_some()
             || services.any(|(index, service)| self.is_known_dead(index, service))
+    }
+
+    fn is_service_in_window(&self, index: ServiceIndex, service: &Service) -> bool {
+        self.verdicts.overview.maintenance.contains_key(&service.target)
+            || self.is_known_dead(index, service)
     }
 
     /// A known dead service stays so when something else fails on its host.

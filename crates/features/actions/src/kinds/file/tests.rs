@@ -103,7 +103,7 @@ async fn new_monitor_does_not_put_back_who_may_be_down() {
     assert_eq!(fs::read_to_string(&path).unwrap(), "a, as before");
     let dead = TargetId { group: "web".into(), target: "b".into() };
     rule_targets.store(Some(Arc::new(RuleTargets {
-        active: [Subject::Target(dead)].into(),
+        active: imbl::ordset![Subject::Target(dead)],
         ..RuleTargets::default()
     })));
     until(&path, "a ").await;
