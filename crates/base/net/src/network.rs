@@ -21,6 +21,7 @@ mod local;
 mod losses;
 mod neighbour;
 mod netlink;
+mod read;
 mod route_filter;
 mod routes;
 

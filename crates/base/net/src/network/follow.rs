@@ -4,20 +4,17 @@ use std::{future::ready, sync::Arc, time::Duration};
 
 use anyhow::Context;
 use futures_util::{
-    Stream, StreamExt, TryStreamExt,
+    StreamExt,
     stream::{self, BoxStream},
 };
 use heartprobe_os::{
     simulation,
     supervisor::{self, Duty},
 };
-use probe_common::index::InterfaceIndex;
 use rtnetlink::{
-    Error, Handle, MulticastGroup, new_multicast_connection,
+    Handle, MulticastGroup, new_multicast_connection,
     packet_core::NetlinkPayload,
-    packet_route::{
-        AddressFamily, RouteNetlinkMessage, link::LinkFlags, route::RouteMessage, rule::RuleMessage,
-    },
+    packet_route::{RouteNetlinkMessage, route::RouteMessage},
     sys::AsyncSocket as _,
 };
 use tokio::{
@@ -27,8 +24,10 @@ use tokio::{
 };
 
 use super::{
-    Diversions, Link, Neighbour, NeighbourUpdate, Netlink, Network, RouteFilter, Routes,
-    dump::notifications, gro::has_gro, ipsec,
+    Neighbour, NeighbourUpdate, Netlink, Network, RouteFilter,
+    dump::notifications,
+    ipsec,
+    read::{READ_TIMEOUT, read, read_all},
 };
 
 /// Changes come in bursts, because an interface that goes down removes its routes. They are read together.
@@ -37,16 +36,11 @@ const SETTLE: Duration = Duration::from_millis(100);
 /// How often netlink is tried again after a failure.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The longest time for reading everything: a million routes take a few seconds.
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
-
 /// Buffer for messages of the kernel, bytes: thousands of neighbours can change at once.
 const RECEIVE_BUFFER: usize = 8 << 20;
 
 /// The bit of `RTNLGRP_NEXTHOP`. Deleting a nexthop object removes its IPv4 routes without a message.
 const NEXTHOP_GROUP: u32 = 1 << 31;
-
-const FAMILIES: [AddressFamily; 2] = [AddressFamily::Inet, AddressFamily::Inet6];
 
 /// The current network configuration.
 #[derive(Debug)]
@@ -282,81 +276,4 @@ fn classify(payload: NetlinkPayload<RouteNetlinkMessage>) -> NetlinkChange {
         _ => None,
     };
     neighbour.map_or(NetlinkChange::None, NetlinkChange::Neighbour)
-}
-
-async fn read_all(handle: &Handle) -> anyhow::Result<(Network, Vec<Neighbour>)> {
-    let all = async { Ok((read(handle).await?, read_neighbours(handle).await?)) };
-    let read = timeout(READ_TIMEOUT, all).await;
-    read.context("the kernel does not answer by netlink")?
-}
-
-async fn read(handle: &Handle) -> anyhow::Result<Network> {
-    let links = dump_whole(|| handle.link().dump().execute()).await.context("reading links")?;
-    let mut routes = Vec::new();
-    for family in FAMILIES {
-        let dump = dump_whole(|| handle.route().dump().match_family(family).execute());
-        routes.extend(dump.await.context("reading routes")?);
-    }
-    let ipsec = ipsec::destinations().inspect_err(|error| {
-        tracing::debug!("cannot read IPsec policies, so no raw frames are sent: {error}");
-    });
-    let without_arp = links
-        .iter()
-        .filter(|link| link.header.flags.contains(LinkFlags::NoArp))
-        .map(|link| InterfaceIndex(link.header.index));
-    let without_arp = without_arp.collect();
-    let links: Vec<_> = links.into_iter().map(Link::read).collect();
-    let with_gro = links.iter().filter(|link| link.is_veth && has_gro(&link.name));
-    Ok(Network {
-        without_arp,
-        veths_with_gro: with_gro.map(|link| link.index).collect(),
-        links,
-        routes: Routes::read(&routes),
-        diversions: Diversions::read(&read_rules(handle).await, &routes, ipsec.ok()),
-    })
-}
-
-/// Returns the routing rules. A kernel without policy routing for a family answers with an error.
-async fn read_rules(handle: &Handle) -> Vec<RuleMessage> {
-    let mut rules = Vec::new();
-    for family in FAMILIES {
-        let dump = dump_whole(|| handle.rule().dump().match_family(family).execute());
-        rules.extend(dump.await.unwrap_or_default());
-    }
-    rules
-}
-
-async fn read_neighbours(handle: &Handle) -> anyhow::Result<Vec<Neighbour>> {
-    let dump = dump_whole(|| handle.neighbour().dump().execute());
-    let messages = dump.await.context("reading neighbours")?;
-    Ok(messages.iter().filter_map(Neighbour::read).collect())
-}
-
-/// Repeats a dump until no change interrupts it. The caller limits the time.
-async fn dump_whole<T, S>(request: impl Fn() -> S) -> Result<Vec<T>, Error>
-where
-    S: Stream<Item = Result<T, Error>>,
-{
-    loop {
-        match request().try_collect().await {
-            Err(Error::IncompleteDump) => sleep(SETTLE).await,
-            result => return result,
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::cell::RefCell;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn an_interrupted_dump_is_repeated_from_the_start() {
-        let interrupted = vec![Ok("eth0"), Err(Error::IncompleteDump)];
-        let whole = vec![Ok("eth0"), Ok("eth1")];
-        let answers = RefCell::new([interrupted, whole].into_iter());
-        let links = dump_whole(|| stream::iter(answers.borrow_mut().next().unwrap())).await;
-        assert_eq!(links.unwrap(), ["eth0", "eth1"]);
-    }
 }
