@@ -20,7 +20,7 @@ use crate::{
     decision::{
         announcements::RuleVerdicts,
         awaited::AwaitedServices,
-        drain::{Health, Pool, Traffic},
+        drain::{Health, Match, Pool, Traffic},
         limits::{ActiveSubjects, RuleDecision},
         standing::{Evidence, Standing},
     },
@@ -62,6 +62,7 @@ impl Member {
         let has_evidence = reading.is_some_and(|reading| reading.has_evidence);
         if !has_evidence {
             self.settled = None;
+            self.standing.host.matches = Match::Stale;
         }
         has_evidence
     }
@@ -239,7 +240,9 @@ impl BalancerWatch {
                 awaited.note_failure(view.verdicts, reading.host, health == Health::Zombie);
             }
             let next = last.after(seen, wait, now);
-            Some((next, next.has_settled_failure() && !reading.is_restarting))
+            // Other evidence can change with time alone.
+            let is_by_verdict = matches!(seen.evidence, Evidence::Verdict(_));
+            Some((next, is_by_verdict && !reading.is_restarting && next.has_settled_failure()))
         };
         let mut known = self.members.iter().map(|member| member.index).peekable();
         let added = suspects.iter().filter_map(|&index| {
