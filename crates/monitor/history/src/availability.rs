@@ -34,7 +34,7 @@ use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 
-use heartprobe_live::snapshot::Snapshot;
+use heartprobe_live::{maintenance::PlannedWork, snapshot::Snapshot};
 use heartprobe_os::clock::MIN_STEP_MS;
 use heartprobe_storage::damage::Damage;
 use heartprobe_time::time_set::TimeSet;
@@ -61,7 +61,7 @@ use super::{
     journal::{Journal, Span, SpanKind},
     names::TargetNumbers,
     record::{PastEvent, Record},
-    roster::{self, Listing, Membership, PlannedWork},
+    roster::{self, Listing, Membership},
     skim::Skimmed,
     splice::{Entry, Splice},
 };

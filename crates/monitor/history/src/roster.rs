@@ -6,7 +6,6 @@
 mod keeper;
 mod membership;
 mod open;
-mod planned;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,7 +22,7 @@ use heartprobe_storage::{damage::Damage, faults};
 use probe_common::index::TargetIndex;
 
 use self::open::{OpenSpans, SpanChange};
-pub use self::{keeper::keep_roster, membership::Membership, planned::PlannedWork};
+pub use self::{keeper::keep_roster, membership::Membership};
 use super::{
     journal::{CONTENT, JournalEntry, Span, SpanKind, append},
     names::TargetFinder,

@@ -9,6 +9,7 @@ mod clock_steps;
 mod hosts;
 mod list;
 mod outage;
+mod planned;
 mod window;
 
 use std::{
@@ -28,6 +29,7 @@ pub use self::{
     hosts::{Hosts, HostsError, SelectorDoubt},
     list::HostList,
     outage::{Presence, SilencedOutage},
+    planned::PlannedWork,
     window::{LAST_SECOND, MaintenanceWindow, Plan, Repeat, with_author},
 };
 

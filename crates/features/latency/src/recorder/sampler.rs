@@ -13,7 +13,9 @@ use std::{
 
 use heartprobe_fleet::{Fleet, Target};
 use heartprobe_live::{
-    maintenance::TargetsInMaintenance, parent_windows::ParentWindows, snapshot::Live,
+    maintenance::{PlannedWork, TargetsInMaintenance},
+    parent_windows::ParentWindows,
+    snapshot::Live,
 };
 use heartprobe_rows::{Observed, packed_rtt::PackedRtt, recent_pings::PingResult};
 use heartprobe_verdicts::{cause::Cause, verdict::State};
@@ -63,6 +65,7 @@ pub(super) struct Sampler {
     last_due: Option<u64>,
     /// The hosts that were in a window then.
     last_maintenance: Arc<TargetsInMaintenance>,
+    planned: PlannedWork,
     /// The series of single hosts. A large fleet has few.
     host_series: BTreeMap<TargetIndex, u32>,
     series: Vec<Collected>,
@@ -154,6 +157,7 @@ impl Sampler {
         let mut changes = changes.iter().peekable();
         let rows = live.observed.table.rows();
         let cover = (!snapshot.maintenance.is_empty()).then(|| parent_cover(live, &snapshot.fleet));
+        let planned = self.planned.targets(&live.maintenance, &snapshot.fleet);
         for (host, target) in snapshot.fleet.iter() {
             let cursor = &mut self.cursors[host.get()];
             let tally = live.observed.target_states.tally(host);
@@ -171,7 +175,7 @@ impl Sampler {
                 cover.as_ref().is_some_and(|covers| !verdict.state().is_up() && covers(target));
             let latest = Change::from(verdict);
             let clock = &mut self.clocks[host.get()];
-            let (state, correction) = if is_covered || snapshot.maintenance.contains_key(&host) {
+            let (state, correction) = if is_covered || planned.contains_key(&host) {
                 *clock = OutageClock::default();
                 (HostState::Maintenance, 0.0)
             } else {

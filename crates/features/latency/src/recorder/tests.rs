@@ -133,16 +133,20 @@ impl Trial {
     }
 
     fn window(mut self, name: &str) -> Self {
+        self.window_start = self.now;
+        self.add_window(name, false)
+    }
+
+    fn add_window(self, name: &str, until_up: bool) -> Self {
         let list = HostList {
             were_silent: false,
             hosts: name.into(),
             keys: std::iter::once(id(name).key()).collect(),
-            until_up: false,
+            until_up,
             service: None,
         };
         let windows = list.into_windows("a", "", UNIX_EPOCH, None);
         assert!(self.live.maintenance.add_all(windows));
-        self.window_start = self.now;
         self
     }
 
@@ -182,6 +186,12 @@ fn window_of_a_host_or_its_parent_is_neither_up_nor_down() {
         let trial = trial.then(State::Unknown, &Cause::Behind("switch".into()), 120);
         assert_eq!(trial.seconds(), [[60, down]; 2]);
     }
+}
+
+#[test]
+fn silenced_outage_is_downtime() {
+    let trial = Trial::new().down(30).add_window("host", true).wait(90);
+    assert_eq!(trial.seconds(), [[60, 120]; 2]);
 }
 
 #[test]

@@ -5,12 +5,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use heartprobe_live::snapshot::Live;
+use heartprobe_live::{maintenance::PlannedWork, snapshot::Live};
 use heartprobe_os::threads;
 use heartprobe_storage::faults::WriteStatus;
 use tokio::time::sleep;
 
-use super::{Listing, PlannedWork, folder, open_file};
+use super::{Listing, folder, open_file};
 use crate::{
     HistoryBoard, HistoryFolder,
     journal::{Journal, SpanKind},

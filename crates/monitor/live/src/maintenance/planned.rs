@@ -1,13 +1,13 @@
-//! Finds the targets in planned work, which is what reports count as maintenance.
+//! Finds the targets in planned work, which is what reports and graphs count as maintenance.
 //!
-//! A window that lasts until its hosts are up only silences an outage. It changes no figure, so
-//! the roster does not record it.
+//! A window that lasts until its hosts are up only silences an outage. It changes no figure.
 
 use std::sync::Arc;
 
 use heartprobe_fleet::{Fleet, TargetSearch};
-use heartprobe_live::maintenance::{Maintenance, TargetsInMaintenance};
 use probe_common::index::TargetIndex;
+
+use super::{Maintenance, TargetsInMaintenance};
 
 /// The targets in timed windows.
 #[derive(Debug, Default)]
