@@ -207,7 +207,7 @@ fn configuration_is_private_after_an_installation_and_after_an_upgrade() {
 }
 
 #[test]
-fn upgrade_leaves_the_monitor_running_if_its_configuration_is_refused() {
+fn upgrade_leaves_a_unit_running_if_its_configuration_is_refused() {
     require_root!();
     let net = Net::new();
     let machine = Machine::start(&net.monitor);
@@ -215,7 +215,8 @@ fn upgrade_leaves_the_monitor_running_if_its_configuration_is_refused() {
         "sudo apt install './target/package/heartprobe_*.deb'
         echo 'jobs: [{name: backup, every: 1d}]' > /etc/heartprobe/heartprobe.yml
         mkdir -p /run/systemd/system /run/bin
-        ln -s /bin/true /run/bin/systemctl
+        echo 'test $1 != show || echo heartprobe' > /run/bin/systemctl
+        chmod +x /run/bin/systemctl
         ln -s /bin/echo /run/bin/deb-systemd-invoke",
     );
     let postinst = root().join("deploy/debian/postinst");
@@ -230,6 +231,23 @@ fn upgrade_leaves_the_monitor_running_if_its_configuration_is_refused() {
     machine.succeed("echo 'keys: none' >> /etc/heartprobe/heartprobe.yml");
     let accepted = machine.succeed(&upgrade);
     assert!(accepted.contains("try-restart heartprobe.service "), "{accepted}");
+
+    machine.succeed(
+        "cd /etc/heartprobe
+        (umask 077; echo http://192.0.2.1/ > pager)
+        echo 'watchdog: {url_file: pager}' >> heartprobe.yml
+        echo 'monitors: [127.0.0.1]' > agent.yml
+        echo 'keys: {current: key}' >> agent.yml",
+    );
+    let unreadable = machine.succeed(&upgrade);
+    assert!(unreadable.contains("heartprobe.service was not restarted"), "{unreadable}");
+    assert!(!unreadable.contains("heartprobe-agent.service was not"), "{unreadable}");
+
+    machine.succeed("echo 'session_timeout: 1M' >> /etc/heartprobe/agent.yml");
+    let restarts = "try-restart heartprobe-prometheus.service heartprobe-alertmanager.service \
+                    heartprobe-reflect.service";
+    let of_agent = machine.succeed(&upgrade);
+    assert!(of_agent.contains(restarts), "{of_agent}");
 }
 
 #[test]
