@@ -38,7 +38,8 @@ impl VethPair {
     pub fn new(hosts: Ipv4Addr, prefix: u8) -> io::Result<Self> {
         let near = Namespace::new()?;
         let far = Namespace::new()?;
-        let route = || RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(hosts, prefix);
+        let route =
+            || RouteMessageBuilder::<Ipv4Addr>::new_static().destination_prefix(hosts, prefix);
         configure(&near, async |netlink| {
             let pair = LinkVeth::new(NEAR_LINK, FAR_LINK);
             netlink.link().add(pair.build()).execute().await?;
