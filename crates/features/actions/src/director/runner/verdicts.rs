@@ -279,8 +279,12 @@ fn warn_of_limit(
             );
         }
     }
-    for group in before.keys() {
-        tracing::info!(rule = %name, %group, "action {name}: group {group} is within at_most {at_most}% again");
+    for (group, was_none_up) in before {
+        if was_none_up {
+            tracing::info!(rule = %name, %group, "action {name}: the rule no longer waits for group {group}");
+        } else {
+            tracing::info!(rule = %name, %group, "action {name}: group {group} is within at_most {at_most}% again");
+        }
     }
 }
 
