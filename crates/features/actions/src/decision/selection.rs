@@ -7,11 +7,7 @@
 //! * Only a lower limit ends the action for a host that is still down. For a command, that takes a
 //!   lower `at_most`: `start` must not run twice in one outage because a group shrinks and grows.
 
-use std::{
-    collections::{BTreeSet, HashMap},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use heartprobe_live::events::Subject;
 use heartprobe_time::{Moment, nanos};
