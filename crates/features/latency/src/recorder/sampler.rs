@@ -63,7 +63,7 @@ pub(super) struct Sampler {
     clocks: Vec<OutageClock>,
     /// When the last sample was due, ms of the monotonic clock.
     last_due: Option<u64>,
-    /// The hosts that were in a window then.
+    /// The hosts that were in a window then. A known dead host adds no loss to its group either.
     last_maintenance: Arc<TargetsInMaintenance>,
     planned: PlannedWork,
     /// The series of single hosts. A large fleet has few.
