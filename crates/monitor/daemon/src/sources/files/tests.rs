@@ -55,16 +55,25 @@ async fn follow(wanted: &[Arc<TargetSource>], folder: &Path) -> Files {
     files
 }
 
-/// Waits until so many lists are kept for the next start.
-async fn until_saved(folder: &Path, lists: usize) {
-    let is_list = |file: &fs::DirEntry| file.path().extension() == Some("json".as_ref());
-    let count = || {
-        let files = fs::read_dir(folder.join("saved")).into_iter().flatten();
-        files.flatten().filter(is_list).count()
-    };
+/// Returns the sorted names of the files that are kept for the next start.
+fn saved_names(folder: &Path) -> Vec<String> {
+    let files = fs::read_dir(folder.join("saved")).into_iter().flatten().flatten();
+    let mut names: Vec<_> = files.map(|file| file.file_name().into_string().unwrap()).collect();
+    names.sort();
+    names
+}
+
+/// Waits until the folder has so many lists, a record for each of so many sources, and no other file.
+async fn until_saved(folder: &Path, lists: usize, sources: usize) {
     let start = Instant::now();
-    while count() != lists {
-        assert!(start.elapsed() < Duration::from_secs(20), "{}", count());
+    loop {
+        let names = saved_names(folder);
+        let count = |end| names.iter().filter(|name| name.ends_with(end)).count();
+        if count(".json") == lists && count(".emptied") == sources && names.len() == lists + sources
+        {
+            return;
+        }
+        assert!(start.elapsed() < Duration::from_secs(20), "{names:?}");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
@@ -105,9 +114,9 @@ async fn last_list_of_a_broken_file_outlives_a_restart() {
         fs::write(folder.join("t/two.yml"), targets(3)).unwrap();
     })
     .await;
-    until_saved(followed.folder.path(), 2).await;
+    until_saved(followed.folder.path(), 2, 1).await;
     fs::remove_file(followed.path("two.yml")).unwrap();
-    until_saved(followed.folder.path(), 1).await;
+    until_saved(followed.folder.path(), 1, 1).await;
     for broken in ["x: [", ""] {
         fs::write(followed.path("one.yml"), broken).unwrap();
         fs::write(followed.path("two.yml"), broken).unwrap();
@@ -126,7 +135,7 @@ async fn file_removed_before_a_start_has_no_targets() {
         fs::write(folder.join("t/two.yml"), targets(2)).unwrap();
     })
     .await;
-    until_saved(followed.folder.path(), 2).await;
+    until_saved(followed.folder.path(), 2, 1).await;
     // What the next monitor finds: the threads of this one go on.
     let start = async |wanted: &[Arc<TargetSource>]| {
         let next = tempfile::tempdir().unwrap();
@@ -140,11 +149,11 @@ async fn file_removed_before_a_start_has_no_targets() {
         (next, files)
     };
     let (next, _files) = start(&[]).await;
-    until_saved(next.path(), 0).await;
+    until_saved(next.path(), 0, 0).await;
 
     fs::rename(followed.path("one.yml"), followed.folder.path().join("gone")).unwrap();
     let (next, files) = start(&followed.wanted).await;
-    until_saved(next.path(), 1).await;
+    until_saved(next.path(), 1, 1).await;
     fs::write(followed.path("one.yml"), "- targets: [").unwrap();
     fs::write(followed.path("three.yml"), targets(3)).unwrap();
     followed.files = files;
@@ -162,23 +171,14 @@ async fn source_that_a_reload_removes_leaves_no_files() {
     let text = "groups: [{name: b, file_sd_configs: [{files: [t/one.yml]}]}]";
     fs::write(folder.join("hp.yml"), text).unwrap();
     let other = config::load(&folder.join("hp.yml"), &[]).unwrap().sources;
-    let names = || {
-        let files = fs::read_dir(folder.join("saved")).unwrap();
-        let mut names: Vec<_> = files.map(|file| file.unwrap().file_name()).collect();
-        names.sort();
-        names
-    };
-    until_saved(folder, 1).await;
-    let before = names();
+    until_saved(folder, 1, 1).await;
+    let before = saved_names(folder);
     let both = [&*followed.wanted, &*other].concat();
     followed.files.follow(&both);
-    until_saved(folder, 2).await;
+    until_saved(folder, 2, 2).await;
     followed.files.follow(&followed.wanted);
-    let start = Instant::now();
-    while names() != before {
-        assert!(start.elapsed() < Duration::from_secs(20), "{:?}", names());
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    until_saved(folder, 1, 1).await;
+    assert_eq!(saved_names(folder), before);
 }
 
 /// As Kubernetes changes the files of a ConfigMap.
@@ -237,7 +237,7 @@ async fn last_list_of_a_web_server_outlives_a_restart() {
         (files, targets)
     };
     assert_eq!(follow().await.1, 2);
-    until_saved(folder.path(), 1).await;
+    until_saved(folder.path(), 1, 1).await;
     // From now on the server closes each connection.
     *answer.lock().unwrap() = None;
     let (mut files, targets): (_, usize) = follow().await;
