@@ -114,6 +114,19 @@ fn rack_loses_pings_soon_after_its_site_did() {
 }
 
 #[test]
+fn mild_symptom_that_outlasts_an_outage_gets_one_incident_after_resolve_after() {
+    let mut world = World::new(fleet(3_000, false), 1);
+    world.kill(site(0));
+    world.run(MINUTE);
+    world.harm(rack(3), IncidentKind::Mtu);
+    world.run(5 * MINUTE - 1);
+    assert_eq!(world.paged().len(), 1);
+    world.run(7);
+    assert_eq!(world.paged()[1..], ["rack=3"]);
+    assert_eq!(world.pages[1].headline.kind, IncidentKind::Mtu);
+}
+
+#[test]
 fn summary_blames_no_parent_that_answers() {
     let mut trial = Trial::new(&fleet(400, true));
     trial.fail(60..70, None, MINUTE, Some(MINUTE));

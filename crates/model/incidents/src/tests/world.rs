@@ -156,6 +156,8 @@ pub struct Monitor {
     overruled: u64,
     /// When each of its open incidents last had a member that was not well.
     last_bad: BTreeMap<String, u64>,
+    /// When an outage last explained the mild symptom of each host.
+    last_covered: BTreeMap<u32, u64>,
 }
 
 pub struct World {
@@ -195,6 +197,7 @@ impl World {
             wiped: 0,
             overruled: 0,
             last_bad: BTreeMap::new(),
+            last_covered: BTreeMap::new(),
         };
         let domains = Arc::new(Domains::new(&fleet, |_| None));
         let mut world = Self {
@@ -436,8 +439,18 @@ impl World {
             let is_explained = kinds.iter().any(|&listed| listed <= kind)
                 || !kind.is_outage() && time < self.echo_until;
             let limit = limit + if kind == IncidentKind::Unwatched { 60_000 } else { 0 };
+            if !kind.is_outage() && kinds.iter().any(|listed| listed.is_outage()) {
+                monitor.last_covered.insert(*host, time);
+            }
+            // Hosts leave an outage seconds apart, and are then gathered like new ones.
+            let mut start = since.max(monitor.back).max(monitor.overruled);
+            if let Some(&covered) = monitor.last_covered.get(host)
+                && !kind.is_outage()
+            {
+                start = start.max(covered);
+            }
             assert!(
-                is_explained || time <= since.max(monitor.back).max(monitor.overruled) + limit,
+                is_explained || time <= start + limit,
                 "rule 1: host {host} is {kind:?} since {since}, and at {time} only in {kinds:?}"
             );
         }
