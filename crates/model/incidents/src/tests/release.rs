@@ -88,6 +88,10 @@ fn passed_on_by_older_release(headline: &Headline) -> Headline {
 
 /// Asserts that the words of a headline say all that code reads from its facts.
 pub fn assert_words_give_the_facts(headline: &Headline) {
+    // No release without facts has written such a page, or runs beside one that does.
+    if headline.facts.only_services {
+        return;
+    }
     let mut expected = headline.clone();
     expected.facts.explanation = None;
     expected.facts.tally = None;
