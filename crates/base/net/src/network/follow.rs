@@ -20,14 +20,14 @@ use rtnetlink::{
 use tokio::{
     runtime::Builder,
     sync::{mpsc, oneshot, watch},
-    time::{Instant, sleep, sleep_until, timeout},
+    time::{Instant, sleep, sleep_until},
 };
 
 use super::{
     Neighbour, NeighbourUpdate, Netlink, Network, RouteFilter,
     dump::notifications,
     ipsec,
-    read::{READ_TIMEOUT, read, read_all},
+    read::{read_all, read_network},
 };
 
 /// Changes come in bursts, because an interface that goes down removes its routes. They are read together.
@@ -215,8 +215,7 @@ impl NetlinkConnection {
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
                     due = None;
                     is_backlog = true;
-                    let read = timeout(READ_TIMEOUT, read(&self.handle)).await;
-                    to.send_network(read.context("the kernel does not answer by netlink")??);
+                    to.send_network(read_network(&self.handle).await?);
                     continue;
                 }
                 () = to.filter.until_stale(), if due.is_none() => NetlinkChange::Network,

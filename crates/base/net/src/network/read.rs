@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use super::{Diversions, Link, Neighbour, Network, Routes, gro::has_gro, ipsec};
 
 /// The longest time for reading everything: a million routes take a few seconds.
-pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(30);
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The pause before an interrupted dump is repeated.
 const REPEAT_AFTER: Duration = Duration::from_millis(100);
@@ -24,12 +24,20 @@ const FAMILIES: [AddressFamily; 2] = [AddressFamily::Inet, AddressFamily::Inet6]
 
 /// Reads links, routes, rules and neighbours.
 pub(super) async fn read_all(handle: &Handle) -> anyhow::Result<(Network, Vec<Neighbour>)> {
-    let all = async { Ok((read(handle).await?, read_neighbours(handle).await?)) };
-    let read = timeout(READ_TIMEOUT, all).await;
-    read.context("the kernel does not answer by netlink")?
+    in_time(async { Ok((read(handle).await?, read_neighbours(handle).await?)) }).await
 }
 
-pub(super) async fn read(handle: &Handle) -> anyhow::Result<Network> {
+/// Reads links, routes and rules.
+pub(super) async fn read_network(handle: &Handle) -> anyhow::Result<Network> {
+    in_time(read(handle)).await
+}
+
+async fn in_time<T>(reading: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    let result = timeout(READ_TIMEOUT, reading).await;
+    result.context("the kernel does not answer by netlink")?
+}
+
+async fn read(handle: &Handle) -> anyhow::Result<Network> {
     let links = dump_whole(|| handle.link().dump().execute()).await.context("reading links")?;
     let mut routes = Vec::new();
     for family in FAMILIES {
