@@ -1,5 +1,7 @@
 //! Follows the hosts of a load balancer's rule, and has each group's [`Pool`] planned.
 
+mod member;
+
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
     sync::Arc,
@@ -10,6 +12,7 @@ use heartprobe_time::nanos;
 use heartprobe_verdicts::verdict::State;
 use imbl::OrdSet;
 
+use self::member::Member;
 use super::{
     sightings::{new_hosts, sighting},
     view::{RuleView, SubjectIndex},
@@ -20,61 +23,12 @@ use crate::{
     decision::{
         announcements::RuleVerdicts,
         awaited::AwaitedServices,
-        drain::{Health, Match, Pool, Traffic},
+        drain::{Health, Pool, Traffic},
         limits::{ActiveSubjects, RuleDecision},
         standing::{Evidence, Standing},
     },
     kinds::rule_targets::RuleTargets,
 };
-
-/// A host, or a service for `haproxy` with `services`, that is not simply up and in service.
-#[derive(Clone)]
-struct Member {
-    subject: Subject,
-    /// `None` while it may be in an unread list.
-    index: Option<SubjectIndex>,
-    standing: Standing,
-    awaited: AwaitedServices,
-    /// The [digest](RuleView::digest) at the last look, if only a change of it can change the
-    /// standing. That spares the hosts of a large outage most looks. Their evidence may go stale
-    /// unnoticed, so it is checked again before a drain.
-    settled: Option<u64>,
-    /// Whether it is in [`RuleTargets::tolerated`].
-    is_tolerated: bool,
-}
-
-impl Member {
-    const fn new(
-        subject: Subject,
-        index: Option<SubjectIndex>,
-        standing: Standing,
-        awaited: AwaitedServices,
-    ) -> Self {
-        Self { subject, index, standing, awaited, settled: None, is_tolerated: false }
-    }
-
-    /// Returns whether the rule still has evidence against it. If not, it gets another look.
-    fn confirm_evidence(&mut self, view: &RuleView<'_>) -> bool {
-        if self.settled.is_none() {
-            return true;
-        }
-        let reading = self.index.and_then(|index| view.read(index));
-        let has_evidence = reading.is_some_and(|reading| reading.has_evidence);
-        if !has_evidence {
-            self.settled = None;
-            self.standing.host.matches = Match::Stale;
-        }
-        has_evidence
-    }
-
-    fn set_tolerated(&mut self, is_tolerated: bool, tolerated: &mut OrdSet<Subject>) {
-        match (std::mem::replace(&mut self.is_tolerated, is_tolerated), is_tolerated) {
-            (false, true) => drop(tolerated.insert(self.subject.clone())),
-            (true, false) => drop(tolerated.remove(&self.subject)),
-            _ => {}
-        }
-    }
-}
 
 #[derive(Clone, Default)]
 pub struct BalancerWatch {
