@@ -17,11 +17,11 @@ const TESTS: &str = "--workspace --edges normal,build,dev";
 const OTHERS: [(&str, &str); 3] = [
     (
         "--edges normal,build",
-        "`cargo run -- demo` builds with other features than the tests: adjust the last dependencies of probe-user/Cargo.toml",
+        "`cargo run -- demo` builds with other features than the tests: adjust the dependencies of probe-user/Cargo.toml",
     ),
     (
         "--package xtask --edges normal,build",
-        "`cargo xtask` itself is built with other features than the tests: adjust the last lines of xtask/Cargo.toml",
+        "`cargo xtask` itself is built with other features than the tests: adjust the dependencies of xtask/Cargo.toml",
     ),
     (
         "--edges normal,build,dev",
