@@ -161,10 +161,12 @@ fn return_link(net: &Net) -> &'static str {
 
 /// Sets a link of the monitor down, waits until a target is unknown for it and the monitor unfit, and sets the link up again.
 fn interrupt(daemon: &Daemon<'_>, net: &Net, link: &str, target: &str) {
+    let failures = |scrape: Scrape| scrape.changes_to("critical") + scrape.changes_to("dead");
+    // A new link can take a second to carry frames, so a service may have started late.
+    let before = failures(daemon.until_state(target, State::Up));
     net.monitor.ip(&format!("link set {link} down"));
-    let scrape = daemon.until_state(target, State::Unknown);
-    let wrong = scrape.changes_to("critical") + scrape.changes_to("dead");
-    assert_eq!(wrong, 0, "{}", daemon.log());
+    let since = failures(daemon.until_state(target, State::Unknown));
+    assert_eq!(since, before, "{}", daemon.log());
     daemon.until("it is unfit", after(4), |scrape| {
         scrape.metric("heartprobe_monitor_fit", &[]) == Some(0.0)
     });
