@@ -8,6 +8,7 @@ use heartprobe_tests::{
     racks::{Racks, host, rack},
     require_root,
 };
+use rustix::process::Signal;
 
 use super::{Receivers, WITHIN, start_alerting};
 use crate::paging::incidents::{printed, until_open};
@@ -72,4 +73,24 @@ jobs: [{{name: backup, host: {HOST}, every: 1h}}]
     until_open(&daemon, &[&job]);
     Racks::start(&net, 0, 0).lose(&format!("ip daddr {HOST}"), 40);
     until_open(&daemon, &[&job, &format!("loss target=db/{HOST}")]);
+}
+
+#[test]
+fn incident_of_a_known_dead_service_ends_although_the_monitor_restarts_first() {
+    require_root!();
+    let net = Net::new();
+    let config = format!(
+        "incidents: {{resolve_after: 5s}}
+defaults: {{interval: 200ms, timeout: 90ms, late_after: 90ms, dead_after: 25, witnesses: off, incident_after: 0s}}
+groups: [{{name: db, probe: icmp, session_timeout: 3s, services: [shipper], targets: [{HOST}]}}]
+"
+    );
+    let daemon = Daemon::run(&net.monitor, &config);
+    until_open(&daemon, &[&format!("service service=db/{HOST}/shipper")]);
+    printed(&net.monitor, "maintenance add db --until-up --reason later");
+
+    let daemon = daemon.restart(Signal::TERM);
+    until_open(&daemon, &[]);
+    let incidents = daemon.json("incidents?since=1h");
+    assert_eq!(incidents["incidents"][0]["withdrawn"], 1, "{incidents}");
 }

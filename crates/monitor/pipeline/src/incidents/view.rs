@@ -315,8 +315,11 @@ impl FleetView for LiveView<'_> {
     }
 
     fn has_answered(&self, host: TargetIndex) -> bool {
+        // A zombie counts as well if all its dead services are known dead.
+        let is_zombie = self.overview.verdict(host).state() == State::Zombie;
         let reading = self.overview.reading(host);
-        reading.is_none_or(|reading| !reading.class.pinged || reading.opinion().is_up())
+        is_zombie
+            || reading.is_none_or(|reading| !reading.class.pinged || reading.opinion().is_up())
     }
 
     fn has_ever_answered(&self, host: TargetIndex) -> bool {
