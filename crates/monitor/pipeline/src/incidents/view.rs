@@ -315,11 +315,13 @@ impl FleetView for LiveView<'_> {
     }
 
     fn has_answered(&self, host: TargetIndex) -> bool {
-        // A zombie counts as well if all its dead services are known dead.
+        // A zombie counts as well if all its dead services are known dead. Its verdict alone
+        // proves no answer, because it may be that of the last run.
         let is_zombie = self.overview.verdict(host).state() == State::Zombie;
-        let reading = self.overview.reading(host);
-        is_zombie
-            || reading.is_none_or(|reading| !reading.class.pinged || reading.opinion().is_up())
+        self.overview.reading(host).is_none_or(|reading| {
+            let opinion = reading.opinion();
+            !reading.class.pinged || opinion.is_up() || is_zombie && opinion == State::Zombie
+        })
     }
 
     fn has_ever_answered(&self, host: TargetIndex) -> bool {
