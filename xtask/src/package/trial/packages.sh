@@ -76,6 +76,18 @@ upgrade() {
   purge_last heartprobe
 }
 
+# A unit keeps its old process if the new version refuses its file in /etc/heartprobe.
+refused_upgrade() {
+  install_old_package "$1"
+  before=$(pid)
+  echo 'no_such_key: true' >>"/etc/heartprobe/$2"
+  dpkg --install heartprobe_*.deb 2>complaints
+  grep "$unit.service was not restarted" complaints
+  systemctl is-active "$unit"
+  test "$before" = "$(pid)"
+  purge_last heartprobe
+}
+
 # The arguments are the command that installs a package.
 switch_from_old_package() {
   install_old_package heartprobe-agent
@@ -119,6 +131,8 @@ END
 build_old_package
 upgrade heartprobe-agent
 upgrade heartprobe-reflect
+refused_upgrade heartprobe heartprobe.yml
+refused_upgrade heartprobe-agent agent.yml
 switch_from_old_package dpkg --install
 switch_from_old_package apt-get install --yes --purge
 switch_back_and_forth
