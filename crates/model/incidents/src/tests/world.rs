@@ -154,8 +154,9 @@ pub struct Monitor {
     wiped: u64,
     /// When another monitor last ended one of its incidents. It then waits as usual before it puts the members into `other`.
     overruled: u64,
-    /// When each of its open incidents last had a member that was not well.
-    last_bad: BTreeMap<String, u64>,
+    /// When each host last had the symptom of its incidents, and their ids. A host that has worked
+    /// again and then gets another incident no longer keeps the earlier ones open.
+    last_bad: BTreeMap<u32, (u64, Vec<String>)>,
     /// When an outage last explained the mild symptom of each host.
     last_covered: BTreeMap<u32, u64>,
 }
@@ -395,7 +396,12 @@ impl World {
             }
             let is_ticket = ended.headline.pattern.ticket().is_some();
             let is_handed_over = is_overruled || is_ticket || !ended.successors.is_empty();
-            let well_for = time - monitor.last_bad.get(&ended.headline.id).unwrap_or(&0);
+            let listed = monitor.tracker.members().flat_map(|(_, hosts)| hosts);
+            let taken_over: BTreeSet<_> = listed.map(|host| self.hosts.name(host)).collect();
+            let members = monitor.last_bad.iter().filter(|(host, (_, ids))| {
+                ids.contains(&ended.headline.id) && !taken_over.contains(host)
+            });
+            let well_for = time - members.map(|(_, (last, _))| *last).max().unwrap_or(0);
             assert!(
                 is_handed_over || well_for + STEP >= resolve_after,
                 "rule 2: {} after {well_for} ms",
@@ -421,7 +427,12 @@ impl World {
             for host in members.into_iter().map(|member| self.hosts.name(member)) {
                 incidents_of.entry(host).or_default().push(headline.kind);
                 if self.symptoms.get(&host).is_some_and(|(kind, _)| *kind == headline.kind) {
-                    monitor.last_bad.insert(headline.id.clone(), time);
+                    let (last, ids) = monitor.last_bad.entry(host).or_default();
+                    if *last < time {
+                        *last = time;
+                        ids.clear();
+                    }
+                    ids.push(headline.id.clone());
                 }
             }
         }
