@@ -13,6 +13,7 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
     sync::Arc,
+    time::UNIX_EPOCH,
 };
 
 use heartprobe_fleet::{Fleet, label_texts};
@@ -47,6 +48,15 @@ pub(super) struct Listing {
     pub fleet: Arc<Fleet>,
     /// Set for [`SpanKind::Maintenance`].
     pub maintenance: Option<Arc<TargetsInMaintenance>>,
+    /// The poll before the one that found these targets, if there was one.
+    pub previous_poll: Option<ClockReading>,
+}
+
+/// A steady time, and by how much it is ahead of the wall clock.
+#[derive(Clone, Copy)]
+pub(super) struct ClockReading {
+    steady: u64,
+    skew: u64,
 }
 
 /// Returns the file with the open spans of a kind.
@@ -60,8 +70,11 @@ fn open_file(kind: SpanKind, folder: &Path) -> PathBuf {
 impl Listing {
     /// Returns the listing of members and the listing of maintenance.
     pub fn of(fleet: &Arc<Fleet>, maintenance: &Arc<TargetsInMaintenance>) -> [Self; 2] {
-        [None, Some(maintenance.clone())]
-            .map(|maintenance| Self { fleet: fleet.clone(), maintenance })
+        [None, Some(maintenance.clone())].map(|maintenance| Self {
+            fleet: fleet.clone(),
+            maintenance,
+            previous_poll: None,
+        })
     }
 
     const fn kind(&self) -> SpanKind {
@@ -102,6 +115,16 @@ impl Listing {
             .unwrap_or_default()
     }
 
+    /// Returns when a target's maintenance began, between the previous poll and `now`. A script
+    /// stops the host sooner than the next poll, and that is not an outage.
+    fn start_of_maintenance(&self, index: TargetIndex, now: u64) -> Option<u64> {
+        let poll = self.previous_poll?;
+        let window = self.maintenance.as_ref()?.get(&index)?;
+        let wall = window.since.duration_since(UNIX_EPOCH).ok()?;
+        let start = wall.as_millis() as u64 + poll.skew;
+        Some(start.max(poll.steady).min(now))
+    }
+
     /// Ends the open spans that no longer hold at `now`, and opens the missing ones.
     pub fn update(&self, open: Option<OpenSpans>, now: u64) -> Update {
         let since = if open.is_none() && self.maintenance.is_none() { 0 } else { now };
@@ -132,7 +155,10 @@ impl Listing {
         let targets = self.targets();
         let is_current =
             ended.is_empty() && targets.iter().all(|index| times[index.get()].is_some());
-        let times = targets.iter().map(|index| (index.0, times[index.get()].unwrap_or(since)));
+        let times = targets.iter().map(|&index| {
+            let time = times[index.get()].or_else(|| self.start_of_maintenance(index, now));
+            (index.0, time.unwrap_or(since))
+        });
         let mut membership = Membership::new(&self.fleet, begun, times);
         membership.snapshot = snapshot.filter(|_| is_current);
         Update { ended, membership }

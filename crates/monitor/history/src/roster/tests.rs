@@ -1,4 +1,7 @@
+use std::time::Duration;
+
 use heartprobe_fleet::{LabelSet, Name, Target};
+use heartprobe_live::maintenance::MaintenanceWindow;
 use proptest::{collection::vec, prelude::*};
 
 use super::*;
@@ -17,7 +20,7 @@ fn members(racks: &[Option<u32>], shift: usize) -> Listing {
     });
     let mut fleet = Fleet::of_group("web", targets.collect());
     fleet.labels.extend(["a", "b", "a"].map(|rack| LabelSet::from([("rack".into(), rack.into())])));
-    Listing { fleet: fleet.into(), maintenance: None }
+    Listing { fleet: fleet.into(), maintenance: None, previous_poll: None }
 }
 
 /// Returns a line for each target of each open or ended span.
@@ -63,6 +66,34 @@ proptest! {
         fs::write(file, changes).unwrap();
         prop_assert_eq!(lines(&before, appended), lines(&before, rewritten));
     }
+}
+
+#[test]
+fn maintenance_begins_with_its_window_but_not_before_the_previous_poll() {
+    let window = |since| MaintenanceWindow {
+        id: String::new(),
+        labels: BTreeMap::new(),
+        reason: String::new(),
+        since: UNIX_EPOCH + Duration::from_millis(since),
+        until: UNIX_EPOCH + Duration::from_hours(1),
+        ended: false,
+        plan: None,
+        list: None,
+        author: None,
+        outage: None,
+    };
+    let windows = [100, 1_100, 5_000].map(window).map(Arc::new);
+    let listing = Listing {
+        maintenance: Some(Arc::new((0..).map(TargetIndex).zip(windows).collect())),
+        previous_poll: Some(ClockReading { steady: 8_000, skew: 7_000 }),
+        ..members(&[Some(1); 3], 0)
+    };
+    let folder = tempfile::tempdir().unwrap();
+    listing.record(folder.path(), MOST, 8_250).unwrap();
+    let open = listing.read(folder.path(), &mut Vec::new()).unwrap().unwrap();
+    let starts: Vec<_> = open.spans.map(|span| (span.targets, span.since)).collect();
+    let expected = [("0\n", 8_000), ("1\n", 8_100), ("2\n", 8_250)];
+    assert_eq!(starts, expected.map(|(name, since)| (name.to_owned(), since)));
 }
 
 #[test]
