@@ -21,7 +21,7 @@ use super::{api::ApiArgs, period};
 #[command(after_help = "Examples:
   heartprobe maintenance add web-3 --for 2h --reason 'a new disk'
   heartprobe maintenance add rack=r7,dc=ams --for 30m --reason 'a new switch'
-  heartprobe maintenance add 10.1.0.0/16 --start '2026-01-31 22:00' --for 4h --reason 'power work'
+  heartprobe maintenance add 10.1.0.0/16 --start 22:00 --for 4h --reason 'power work'
   heartprobe maintenance add 'rack=~r7|r8' --cron '0 2 * * sun' --for 2h --reason patches
   heartprobe maintenance add job_name=backup --for 12h --reason 'a new tape drive'
   heartprobe maintenance add web-3 --until-up --reason 'waits for a mainboard'
