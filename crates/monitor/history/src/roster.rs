@@ -35,6 +35,10 @@ const FOLDER: &str = "roster";
 /// A change of more targets than this rewrites the snapshot.
 const MAX_APPENDED: usize = 20_000;
 
+/// A window that is found within so many ms counts from its start, because a script stops a host
+/// sooner than the next poll. An older window counts from now, so that it excuses no past outage.
+const MAX_POLL_DELAY_MS: u64 = 5_000;
+
 /// The result of comparing the open spans with the current fleet.
 pub(super) struct Update {
     pub ended: Vec<Span>,
@@ -48,15 +52,8 @@ pub(super) struct Listing {
     pub fleet: Arc<Fleet>,
     /// Set for [`SpanKind::Maintenance`].
     pub maintenance: Option<Arc<TargetsInMaintenance>>,
-    /// The poll before the one that found these targets, if there was one.
-    pub previous_poll: Option<ClockReading>,
-}
-
-/// A steady time, and by how much it is ahead of the wall clock.
-#[derive(Clone, Copy)]
-pub(super) struct ClockReading {
-    steady: u64,
-    skew: u64,
+    /// By how much steady time is ahead of the wall clock. Without it, all new spans begin now.
+    pub skew: Option<u64>,
 }
 
 /// Returns the file with the open spans of a kind.
@@ -73,7 +70,7 @@ impl Listing {
         [None, Some(maintenance.clone())].map(|maintenance| Self {
             fleet: fleet.clone(),
             maintenance,
-            previous_poll: None,
+            skew: None,
         })
     }
 
@@ -115,14 +112,13 @@ impl Listing {
             .unwrap_or_default()
     }
 
-    /// Returns when a target's maintenance began, between the previous poll and `now`. A script
-    /// stops the host sooner than the next poll, and that is not an outage.
-    fn start_of_maintenance(&self, index: TargetIndex, now: u64) -> Option<u64> {
-        let poll = self.previous_poll?;
+    /// Returns the start of a target's window, if that has only just begun.
+    fn recent_start(&self, index: TargetIndex, now: u64) -> Option<u64> {
         let window = self.maintenance.as_ref()?.get(&index)?;
         let wall = window.since.duration_since(UNIX_EPOCH).ok()?;
-        let start = wall.as_millis() as u64 + poll.skew;
-        Some(start.max(poll.steady).min(now))
+        let start = wall.as_millis() as u64 + self.skew?;
+        let age = now.checked_sub(start)?;
+        (age <= MAX_POLL_DELAY_MS).then_some(start)
     }
 
     /// Ends the open spans that no longer hold at `now`, and opens the missing ones.
@@ -156,7 +152,7 @@ impl Listing {
         let is_current =
             ended.is_empty() && targets.iter().all(|index| times[index.get()].is_some());
         let times = targets.iter().map(|&index| {
-            let time = times[index.get()].or_else(|| self.start_of_maintenance(index, now));
+            let time = times[index.get()].or_else(|| self.recent_start(index, now));
             (index.0, time.unwrap_or(since))
         });
         let mut membership = Membership::new(&self.fleet, begun, times);

@@ -67,7 +67,7 @@ impl Trial {
         let verdict = Verdict::new(self.state.unwrap(), &Cause::Answers, Moment(1));
         live.published.verdicts.set(TargetIndex(0), verdict);
         live.fleet.store(fleet.clone());
-        let members = Listing { fleet, maintenance: None, previous_poll: None };
+        let members = Listing { fleet, maintenance: None, skew: None };
         members.record(&roster::folder(&folder), 1 << 20, START).unwrap();
         let board = live.extensions.board::<HistoryBoard>();
         board.has_begun.store(true, Relaxed);

@@ -10,7 +10,7 @@ use heartprobe_os::threads;
 use heartprobe_storage::faults::WriteStatus;
 use tokio::time::sleep;
 
-use super::{ClockReading, Listing, folder, open_file};
+use super::{Listing, folder, open_file};
 use crate::{
     HistoryBoard, HistoryFolder,
     journal::{Journal, SpanKind},
@@ -50,7 +50,6 @@ async fn keep(kind: SpanKind, live: &Live, events: &HistoryFolder) {
     let mut first_append = None::<Instant>;
     let status = WriteStatus::new(open_file(kind, &folder(&events.path)), "roster");
     let mut planned = PlannedWork::default();
-    let mut last_poll = None;
     loop {
         sleep(INTERVAL).await;
         // Before the fleet is read, which may be empty until the monitor is ready.
@@ -59,12 +58,10 @@ async fn keep(kind: SpanKind, live: &Live, events: &HistoryFolder) {
         }
         let fleet = live.whole_fleet();
         let began = Instant::now();
-        let clock = board.clock.read();
-        let poll = ClockReading { steady: clock.steady(), skew: clock.skew };
-        let previous_poll = last_poll.replace(poll);
         let maintenance =
             (kind == SpanKind::Maintenance).then(|| planned.targets(&live.maintenance, &fleet));
-        let present = Listing { fleet, maintenance, previous_poll };
+        let clock = board.clock.read();
+        let present = Listing { fleet, maintenance, skew: Some(clock.skew) };
         let is_merge_due = first_append.is_some_and(|at| at.elapsed() >= MERGE_AFTER);
         let before = recorded.replace(present.clone()).filter(|_| !is_merge_due);
         if before.as_ref().is_some_and(|before| before.is_same(&present)) {
@@ -74,7 +71,7 @@ async fn keep(kind: SpanKind, live: &Live, events: &HistoryFolder) {
         let folder = folder(&events.path);
         let most = events.most / 2;
         let known = board.membership.load_full();
-        let now = board.clock.read().steady();
+        let now = clock.steady();
         status.begin();
         let written = threads::run(move || {
             match before

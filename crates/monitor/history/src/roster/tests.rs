@@ -20,7 +20,7 @@ fn members(racks: &[Option<u32>], shift: usize) -> Listing {
     });
     let mut fleet = Fleet::of_group("web", targets.collect());
     fleet.labels.extend(["a", "b", "a"].map(|rack| LabelSet::from([("rack".into(), rack.into())])));
-    Listing { fleet: fleet.into(), maintenance: None, previous_poll: None }
+    Listing { fleet: fleet.into(), maintenance: None, skew: None }
 }
 
 /// Returns a line for each target of each open or ended span.
@@ -69,7 +69,7 @@ proptest! {
 }
 
 #[test]
-fn maintenance_begins_with_its_window_but_not_before_the_previous_poll() {
+fn only_a_window_that_has_just_begun_counts_from_its_start() {
     let window = |since| MaintenanceWindow {
         id: String::new(),
         labels: BTreeMap::new(),
@@ -82,17 +82,17 @@ fn maintenance_begins_with_its_window_but_not_before_the_previous_poll() {
         author: None,
         outage: None,
     };
-    let windows = [100, 1_100, 5_000].map(window).map(Arc::new);
+    let windows = [60_100, 1_000, 65_000].map(window).map(Arc::new);
     let listing = Listing {
         maintenance: Some(Arc::new((0..).map(TargetIndex).zip(windows).collect())),
-        previous_poll: Some(ClockReading { steady: 8_000, skew: 7_000 }),
+        skew: Some(7_000),
         ..members(&[Some(1); 3], 0)
     };
     let folder = tempfile::tempdir().unwrap();
-    listing.record(folder.path(), MOST, 8_250).unwrap();
+    listing.record(folder.path(), MOST, 67_250).unwrap();
     let open = listing.read(folder.path(), &mut Vec::new()).unwrap().unwrap();
     let starts: Vec<_> = open.spans.map(|span| (span.targets, span.since)).collect();
-    let expected = [("0\n", 8_000), ("1\n", 8_100), ("2\n", 8_250)];
+    let expected = [("0\n", 67_100), ("1\n2\n", 67_250)];
     assert_eq!(starts, expected.map(|(name, since)| (name.to_owned(), since)));
 }
 

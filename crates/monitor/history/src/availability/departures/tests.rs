@@ -66,7 +66,7 @@ fn downtime(hosts: &[&str], minutes: Range<u64>) -> [u64; 2] {
         }
         live.fleet.store(fleet.clone());
         // The roster follows the events with a delay.
-        let members = Listing { fleet, maintenance: None, previous_poll: None };
+        let members = Listing { fleet, maintenance: None, skew: None };
         members.record(&roster::folder(&folder), 1 << 20, time + 250).unwrap();
     }
     live.extensions.board::<HistoryBoard>().has_begun.store(true, Relaxed);

@@ -59,7 +59,7 @@ fn report(records: Vec<Record>) -> Vec<(String, [u64; 3])> {
     }
     let fleet = Arc::new(fleet);
     live.fleet.store(fleet.clone());
-    let members = Listing { fleet, maintenance: None, previous_poll: None };
+    let members = Listing { fleet, maintenance: None, skew: None };
     members.record(&roster::folder(&folder), 1 << 20, START).unwrap();
     let board = live.extensions.board::<HistoryBoard>();
     board.has_begun.store(true, Relaxed);
