@@ -5,7 +5,7 @@
 # For checks and actions that run commands, name a base with a shell: --build-arg BASE=debian:12-slim
 ARG BASE=scratch
 
-FROM rust:1.95-bookworm AS sources
+FROM rust:1.100-bookworm AS sources
 WORKDIR /src
 COPY . .
 
