@@ -1,6 +1,6 @@
 //! Which BPF programs are attached to the wire, as the kernel tells it.
 
-use std::{fs, io, os::fd::AsRawFd};
+use std::{ffi::CString, fs, io, os::fd::AsRawFd};
 
 use aya::programs::{SchedClassifier, TcAttachType};
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
@@ -37,8 +37,9 @@ fn xdp(namespace: &Namespace) -> Value {
 
 /// Programs attached by tcx, which kernels before 6.6 do not have.
 fn tcx(namespace: &Namespace) -> usize {
+    let wire = CString::new(WIRE).expect("the name has no NUL");
     let count =
-        |side| SchedClassifier::query_tcx(WIRE, side).map_or(0, |(_, programs)| programs.len());
+        |side| SchedClassifier::query_tcx(&wire, side).map_or(0, |(_, programs)| programs.len());
     namespace.enter(|| count(TcAttachType::Egress) + count(TcAttachType::Ingress))
 }
 

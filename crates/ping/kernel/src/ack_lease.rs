@@ -35,7 +35,7 @@ impl AckLease {
         if now >= self.next_renewal {
             self.next_renewal = now + RENEWAL;
             // If it fails, the sockets send the acks.
-            let _ = self.until.set(0, (now + LEASE).0, 0);
+            let _ = self.until.set(0, &(now + LEASE).0, 0);
         }
     }
 }
@@ -43,7 +43,7 @@ impl AckLease {
 impl Drop for AckLease {
     fn drop(&mut self) {
         // If it fails, the lease runs out.
-        let _ = self.until.set(0, 0, 0);
+        let _ = self.until.set(0, &0, 0);
     }
 }
 

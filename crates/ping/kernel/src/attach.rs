@@ -195,6 +195,6 @@ impl Kernel {
         let has_filter = receivers.any(|receiver| matches!(receiver, Attachment::Filter(_)));
         let until = if has_filter { (clock::monotonic() + LEASE).0 } else { 0 };
         // If it fails, the sockets receive.
-        let _ = self.lease.set(0, until, 0);
+        let _ = self.lease.set(0, &until, 0);
     }
 }

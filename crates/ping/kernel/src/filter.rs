@@ -3,11 +3,11 @@
 //! Such a filter survives a killed daemon, and the next daemon on that interface replaces it. Meanwhile it does nothing: `stamp`
 //! stamps only pings of its own epoch, and `receive_tc` needs a lease.
 
-use std::num::NonZeroU16;
+use std::{ffi::CString, num::NonZeroU16};
 
 use aya::programs::{
     ProgramError, SchedClassifier, TcAttachType,
-    tc::{self, NlOptions, SchedClassifierLink, TcAttachOptions, TcHandle},
+    tc::{self, NlOptions, SchedClassifierLink, TcAttach, TcError, TcHandle},
 };
 use probe_common::wire::BEAT_PORT;
 
@@ -39,8 +39,8 @@ pub(super) struct Filter {
 
 #[derive(Debug)]
 struct FilterPlace {
-    interface: Box<str>,
-    direction: TcAttachType,
+    interface: CString,
+    parent: TcHandle,
     priority: u16,
     handle: TcHandle,
 }
@@ -53,15 +53,17 @@ impl Filter {
         direction: TcAttachType,
         handle: u16,
     ) -> Result<Self, ProgramError> {
+        let interface = CString::new(interface).map_err(TcError::from)?;
+        let parent = TcHandle::from(direction);
         // It fails if the qdisc exists. If it cannot be created, the filter's error says so.
-        let _ = tc::qdisc_add_clsact(interface);
+        let _ = tc::qdisc_add_clsact(&interface);
         let is_ingress = direction == TcAttachType::Ingress;
         let mut attach = |priority| {
             // Others use low handles at the first priority.
             let handle = TcHandle::new(if is_ingress { PRIORITY } else { 0 }, handle);
-            let old = SchedClassifierLink::attached(interface, direction, priority, handle, None);
+            let old = SchedClassifierLink::attached(&interface, parent, priority, handle, None);
             drop(old);
-            let place = FilterPlace { interface: interface.into(), direction, priority, handle };
+            let place = FilterPlace { interface: interface.clone(), parent, priority, handle };
             Ok(Self { _link: place.create(program)?, place })
         };
         if is_ingress && let Ok(filter) = attach(FIRST) {
@@ -78,12 +80,9 @@ impl Filter {
 
 impl FilterPlace {
     fn create(&self, program: &mut SchedClassifier) -> Result<SchedClassifierLink, ProgramError> {
-        let options = TcAttachOptions::Netlink(NlOptions {
-            priority: self.priority,
-            handle: self.handle,
-            classid: None,
-        });
-        let link = program.attach_with_options(&self.interface, self.direction, options)?;
+        let options = NlOptions { priority: self.priority, handle: self.handle, classid: None };
+        let place = TcAttach::Netlink { parent: self.parent, options };
+        let link = program.attach(&self.interface, place)?;
         program.take_link(link)
     }
 }

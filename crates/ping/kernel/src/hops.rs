@@ -20,7 +20,7 @@ pub struct HopMap(pub(super) Array<MapData, MapValue<Hop>>);
 impl HopMap {
     /// Sets the entry at `index`, which must not be 0. The entry may be in use: at worst one ping is lost, which changes no verdict.
     pub fn set(&mut self, index: HopIndex, hop: &Hop) -> Result<(), MapError> {
-        self.0.set(index.0, MapValue(*hop), 0)
+        self.0.set(index.0, &MapValue(*hop), 0)
     }
 }
 

@@ -158,7 +158,7 @@ impl Kernel {
     /// Sets keys, epoch and ports. Until then the programs let everything pass.
     pub fn set_settings(&mut self, settings: &Settings) -> Result<(), MapError> {
         self.filter_handle = filter::handle(settings.ports.beats);
-        self.settings.set(0, MapValue(*settings), 0)
+        self.settings.set(0, &MapValue(*settings), 0)
     }
 
     /// Sets this machine's addresses. Beats and junk for other addresses pass to the network stack.
@@ -169,7 +169,7 @@ impl Kernel {
     /// Sets the classes of the rows, at most [`MapSizes::classes`].
     pub fn set_classes(&mut self, classes: &[ProbePolicy]) -> Result<(), MapError> {
         for (number, class) in (0..).zip(classes) {
-            self.classes.set(number, MapValue(*class), 0)?;
+            self.classes.set(number, &MapValue(*class), 0)?;
         }
         Ok(())
     }
@@ -219,7 +219,7 @@ impl Kernel {
 /// Returns the maximum number of CPUs.
 fn cpus() -> Result<u32, LoadError> {
     match aya::util::nr_cpus() {
-        Ok(cpus) => Ok(cpus as u32),
+        Ok(cpus) => Ok(cpus.get()),
         Err((file, error)) => {
             Err(LoadError::Other(anyhow::Error::from(error).context(format!("reading {file}"))))
         }

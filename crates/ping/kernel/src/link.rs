@@ -189,7 +189,7 @@ pub(super) fn tc(
 ) -> Result<ProgramLink, AttachError> {
     let (hook, flags) = match direction {
         TcAttachType::Ingress => (BPF_TCX_INGRESS, BPF_F_BEFORE),
-        _ => (BPF_TCX_EGRESS, 0),
+        TcAttachType::Egress => (BPF_TCX_EGRESS, 0),
     };
     create(program, index, hook, flags).map_err(|error| explain(interface, error))
 }

@@ -71,8 +71,6 @@ fn advice(kernel: KernelVersion) -> &'static str {
 /// Creates the maps with these sizes (at least 1), and prepares the programs for loading.
 pub(super) fn object(sizes: &[(&'static str, u32)]) -> Result<Ebpf, LoadError> {
     let mut loader = EbpfLoader::new();
-    // BTF of the kernel is needed only by programs that read its structs.
-    loader.btf(None);
     if !tracing::enabled!(tracing::Level::DEBUG) {
         // Only the error: a full log may need several buffers, and each attempt repeats the verification.
         loader.verifier_log_level(VerifierLogLevel::STATS);

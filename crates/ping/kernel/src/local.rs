@@ -39,7 +39,7 @@ impl LocalAddresses {
             self.prefixes.remove(&prefix);
         }
         for prefix in &wanted - &self.prefixes {
-            self.map.insert(&key(prefix), 1, 0)?;
+            self.map.insert(&key(prefix), &1, 0)?;
             self.prefixes.insert(prefix);
         }
         Ok(())

@@ -169,7 +169,7 @@ impl Pages {
 
     /// Resets the round-trip times of a group.
     pub(super) fn clear_histogram(&self, group: u32) {
-        let cpus = aya::util::nr_cpus().unwrap_or_default();
+        let cpus = aya::util::nr_cpus().map_or(0, |cpus| cpus.get() as usize);
         let empty = PerCpuValues::try_from(vec![MapValue(Histogram::default()); cpus]);
         let mut pages = lock(&self.histograms);
         if let (Some(page), Ok(empty)) = (pages.get_mut((group / PAGE_GROUPS) as usize), empty) {

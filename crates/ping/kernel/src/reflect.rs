@@ -42,7 +42,7 @@ impl ReflectKernel {
 
     /// Sets what to answer, and how. Until then the program lets everything pass.
     pub fn set(&mut self, reflector: &Reflector) -> Result<(), MapError> {
-        self.reflector.set(0, MapValue(*reflector), 0)
+        self.reflector.set(0, &MapValue(*reflector), 0)
     }
 
     /// Sets the addresses that belong to this host. Pings to others are left to the network stack, which may forward them.

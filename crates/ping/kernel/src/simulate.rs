@@ -44,12 +44,12 @@ impl SimulateKernel {
 
     /// Sets key, port and health for the answers of all hosts.
     pub fn set_reflector(&mut self, reflector: &Reflector) -> Result<(), MapError> {
-        self.reflector.set(0, MapValue(*reflector), 0)
+        self.reflector.set(0, &MapValue(*reflector), 0)
     }
 
     /// Sets the hosts and their parts. Until then the program lets everything pass.
     pub fn set(&mut self, simulation: &Simulation) -> Result<(), MapError> {
-        self.simulation.set(0, MapValue(*simulation), 0)
+        self.simulation.set(0, &MapValue(*simulation), 0)
     }
 
     /// Answers pings at an interface of this thread's network namespace for as long as `self` lives.

@@ -52,7 +52,7 @@ const TC_DROP: u32 = 2;
 fn tc_receives_pongs_only_while_its_lease_lasts() {
     let mut monitor = PongReceiver::new();
     for (until, expected) in [(0, TC_DROP), (now(), TC_NEXT), (u64::MAX, TC_DROP)] {
-        monitor.kernel.lease.set(0, until, 0).unwrap();
+        monitor.kernel.lease.set(0, &until, 0).unwrap();
         for (target, (own, host)) in ends().into_iter().enumerate() {
             let seq = monitor.row(target).open();
             let frame = TestFrame::new(host, own, &pong(target, seq, 0).encode(&keys()[0]));
