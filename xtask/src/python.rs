@@ -16,14 +16,14 @@ pub const SCHEMATHESIS: PythonTool = PythonTool {
     name: "schemathesis",
     version: "4.32.5",
     // It decides what is sent: another version would send something else.
-    others: &["hypothesis==6.177.1"],
+    others: &["hypothesis==6.179.0"],
 };
 
 /// Builds the manual as a site, and checks its links.
 pub const MKDOCS: PythonTool = PythonTool { name: "mkdocs", version: "1.6.1", others: &[] };
 
 /// The linter and formatter of Python.
-pub const RUFF: PythonTool = PythonTool { name: "ruff", version: "0.17.8", others: &[] };
+pub const RUFF: PythonTool = PythonTool { name: "ruff", version: "0.17.9", others: &[] };
 
 /// The type checker of Python.
 pub const MYPY: PythonTool = PythonTool {

@@ -7,7 +7,7 @@ use anyhow::Result;
 use super::{archive, dashboards};
 use crate::{npm, process};
 
-const PACKAGES: [&str; 2] = ["@grafana/schema@13.2.3", "typescript@7.0.2"];
+const PACKAGES: [&str; 2] = ["@grafana/schema@13.2.3", "typescript@7.1.2"];
 
 /// Has the compiler check all dashboards; returns why it could not.
 pub fn check(root: &Path) -> Result<Option<&'static str>> {

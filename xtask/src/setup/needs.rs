@@ -37,7 +37,7 @@ pub const TESTS: Needs = &[
         Need::Package("strace", "strace"),
         Need::Service(Service::new("etcd-server", &["etcd"])),
         Need::Python(SCHEMATHESIS),
-        Need::Npm("axe", "axe-core@4.14.1"),
+        Need::Npm("axe", "axe-core@4.14.2"),
     ],
 ];
 
@@ -124,8 +124,8 @@ pub const BPF_LINKER: CargoTool = CargoTool {
 
 pub const CARGO_DENY: CargoTool = CargoTool {
     name: "cargo-deny",
-    version: "0.20.2",
-    accepts: "0.20.",
+    version: "0.22.3",
+    accepts: "0.22.",
     // It runs for seconds, so optimizing it only costs minutes.
     options: &["--debug", "--config=profile.dev.debug=false"],
 };

@@ -12,10 +12,10 @@ use crate::{
 };
 
 /// The linter of JavaScript, and what `eslint.config.mjs` loads.
-const ESLINT: [&str; 3] = ["eslint@10.17.0", "@eslint/js@10.0.1", "globals@17.15.1"];
+const ESLINT: [&str; 3] = ["eslint@10.17.0", "@eslint/js@10.0.1", "globals@17.16.0"];
 
 /// The type checker of JavaScript.
-const TYPESCRIPT: [&str; 1] = ["typescript@7.0.2"];
+const TYPESCRIPT: [&str; 1] = ["typescript@7.1.2"];
 
 /// How long fetching the list of known vulnerabilities may take.
 const FETCH_LIMIT: Duration = Duration::from_secs(20);
