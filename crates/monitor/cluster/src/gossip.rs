@@ -210,7 +210,7 @@ impl Gossip {
         peer.last_message = Some(now);
         self.follow_address(sender, from, echo, now);
         header.src.address = self.address(sender.name).unwrap_or(from);
-        let mut message = postcard::to_allocvec(&header).map_err(|_| Dropped::Malformed)?;
+        let mut message = postcard::to_vec(&header).map_err(|_| Dropped::Malformed)?;
         message.extend(rest);
         let handled = self.foca.handle_data(&message, &mut self.runtime);
         self.collect(now);
@@ -333,7 +333,7 @@ impl Gossip {
                 message: Message::Ping(0),
             };
             let one_update = 1_u16.to_be_bytes();
-            if let Ok(message) = postcard::to_allocvec(&(header, one_update, suspect)) {
+            if let Ok(message) = postcard::to_vec(&(header, one_update, suspect)) {
                 self.runtime.send_to(*suspect.id(), &message);
             }
         }

@@ -71,8 +71,7 @@ impl Listing {
             _ => self.runs.push((labels.clone(), 1)),
         }
         let packed = (Texts::of(target), target.place.line, target.place.column);
-        self.packed = postcard::to_extend(&packed, std::mem::take(&mut self.packed))
-            .expect("a vector takes any text and number");
+        postcard::to_extend(&packed, &mut self.packed).expect("a vector takes any text and number");
     }
 
     pub(super) fn shrink_to_fit(&mut self) {

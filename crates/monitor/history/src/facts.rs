@@ -4,7 +4,7 @@
 //! parts can follow in the same way. A name or address that the stored words have too is stored as
 //! its byte range there, so the facts take about eight bytes.
 
-use std::{net::IpAddr, ops::Range};
+use std::{io, net::IpAddr, ops::Range};
 
 use heartprobe_verdicts::{
     cause::{CauseFacts, CauseKind, PathFacts, PathOutcome},
@@ -85,7 +85,7 @@ impl StoredText {
 }
 
 /// Appends to `bytes` the facts of a cause with these stored `words`.
-pub(crate) fn write(facts: &CauseFacts, words: &str, bytes: Vec<u8>) -> postcard::Result<Vec<u8>> {
+pub(crate) fn write(facts: &CauseFacts, words: &str, mut bytes: Vec<u8>) -> io::Result<Vec<u8>> {
     if facts.kind == CauseKind::Other {
         return Ok(bytes);
     }
@@ -105,7 +105,9 @@ pub(crate) fn write(facts: &CauseFacts, words: &str, bytes: Vec<u8>) -> postcard
         output: store(&check.failure.output),
     });
     let checks: Vec<_> = checks.collect();
-    postcard::to_extend(&(stored, checks, details(facts, words)), bytes)
+    let parts = (stored, checks, details(facts, words));
+    postcard::to_extend(&parts, &mut bytes).map_err(io::Error::other)?;
+    Ok(bytes)
 }
 
 fn details(facts: &CauseFacts, words: &str) -> Vec<StoredDetail> {

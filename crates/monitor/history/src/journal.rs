@@ -65,9 +65,7 @@ pub(super) struct Journal {
 
 pub(super) fn encode(content: &impl Serialize) -> io::Result<Vec<u8>> {
     let mut packed = DeflateEncoder::new(Vec::new(), Compression::fast());
-    packed.write_all(
-        &postcard::to_allocvec(content).map_err(|error| io::Error::other(error.to_string()))?,
-    )?;
+    packed.write_all(&postcard::to_vec(content).map_err(io::Error::other)?)?;
     frame(&packed.finish()?)
 }
 

@@ -258,29 +258,32 @@ impl Record {
     /// If serialisation fails, which no known record causes.
     pub fn encode(&self) -> io::Result<Vec<u8>> {
         // Growing a buffer byte by byte would take most of the time of a mass outage.
-        let record = postcard::to_extend(self, Vec::with_capacity(128));
-        let record = record.and_then(|bytes| match self {
-            Self::Event(event) => facts::write(&event.facts, &event.cause, bytes),
-            Self::Start { .. } => Ok(bytes),
-        });
-        frame(&record.map_err(|error| io::Error::other(error.to_string()))?)
+        let mut record = Vec::with_capacity(128);
+        postcard::to_extend(self, &mut record).map_err(io::Error::other)?;
+        if let Self::Event(event) = self {
+            record = facts::write(&event.facts, &event.cause, record)?;
+        }
+        frame(&record)
     }
 }
 
 /// Returns bytes with their checksum, ended by the only zero byte.
 pub(super) fn frame(record: &[u8]) -> io::Result<Vec<u8>> {
-    // COBS adds a byte for every 254. The rest is for the checksum, the length and the delimiter.
-    let mut framed = vec![0; record.len() + record.len() / 254 + 20];
     let checksum = crc32fast::hash(record);
-    let written = postcard::to_slice_cobs(&RecordFrame { checksum, record }, &mut framed);
-    let length = written.map_err(|error| io::Error::other(error.to_string()))?.len();
+    // The checksum and the length take up to 15 bytes.
+    let mut plain = Vec::with_capacity(record.len() + 15);
+    postcard::to_extend(&RecordFrame { checksum, record }, &mut plain).map_err(io::Error::other)?;
+    let mut framed = vec![0; cobs::max_encoding_length(plain.len()) + 1];
+    let length = cobs::encode(&plain, &mut framed);
     framed.truncate(length);
+    framed.push(0);
     Ok(framed)
 }
 
 /// Returns the bytes of a [`frame`], unless it is damaged.
 pub(super) fn unframe(frame: &mut [u8]) -> Option<&[u8]> {
-    let RecordFrame { checksum, record } = postcard::from_bytes_cobs(frame).ok()?;
+    let length = cobs::decode_in_place(frame).ok()?;
+    let RecordFrame { checksum, record } = postcard::from_bytes(&frame[..length]).ok()?;
     (crc32fast::hash(record) == checksum).then_some(record)
 }
 
@@ -367,7 +370,7 @@ mod tests {
 
     #[test]
     fn records_and_fields_of_a_later_release_are_no_damage() {
-        let longer = [postcard::to_allocvec(&event(1)).unwrap(), vec![7]].concat();
+        let longer = [postcard::to_vec(&event(1)).unwrap(), vec![7]].concat();
         let mut bytes = [frame(&[99, 1]).unwrap(), frame(&longer).unwrap()].concat();
         assert_eq!(decode(&mut bytes), (vec![event(1)], 0));
     }

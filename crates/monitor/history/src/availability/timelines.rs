@@ -63,10 +63,12 @@ impl Timelines {
     pub fn pack(&mut self, number: u32) {
         if self.packed.get(&number).is_none_or(|bytes| bytes.len() < MAX_PACKED)
             && let Some(timeline) = self.open.get(&number)
-            && let Ok(bytes) = postcard::to_extend(timeline, Vec::with_capacity(MAX_PACKED))
         {
-            self.packed.insert(number, bytes.as_slice().into());
-            self.open.remove(&number);
+            let mut bytes = Vec::with_capacity(MAX_PACKED);
+            if postcard::to_extend(timeline, &mut bytes).is_ok() {
+                self.packed.insert(number, bytes.as_slice().into());
+                self.open.remove(&number);
+            }
         }
     }
 }

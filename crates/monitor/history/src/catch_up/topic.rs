@@ -62,7 +62,7 @@ struct Carried {
 impl Carried {
     fn new(message: &Message) -> Self {
         // Numbers and bytes always have an encoding.
-        let bytes = postcard::to_allocvec(message).unwrap_or_default();
+        let bytes = postcard::to_vec(message).unwrap_or_default();
         Self { history: BASE64_STANDARD.encode(bytes) }
     }
 

@@ -87,7 +87,7 @@ fn of_older_release(event: &PastEvent) -> Vec<u8> {
     let states = (event.from, event.to);
     let subject = (&event.group, &event.target, &event.service);
     let record = (1_u8, event.id, event.time, subject, states, &event.cause);
-    postcard::to_allocvec(&record).unwrap()
+    postcard::to_vec(&record).unwrap()
 }
 
 #[test]

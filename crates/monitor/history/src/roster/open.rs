@@ -76,12 +76,11 @@ impl OpenSpans {
         begun: u64,
         spans: impl ExactSizeIterator<Item = Span>,
     ) -> io::Result<u32> {
-        let invalid = |error: postcard::Error| io::Error::other(error.to_string());
         let mut packed =
             BufWriter::with_capacity(BLOCK, DeflateEncoder::new(Vec::new(), Compression::fast()));
-        packed.write_all(&postcard::to_allocvec(&(begun, spans.len())).map_err(invalid)?)?;
+        packed.write_all(&postcard::to_vec(&(begun, spans.len())).map_err(io::Error::other)?)?;
         for span in spans {
-            packed.write_all(&postcard::to_allocvec(&span).map_err(invalid)?)?;
+            packed.write_all(&postcard::to_vec(&span).map_err(io::Error::other)?)?;
         }
         let bytes = frame(&packed.into_inner()?.finish()?)?;
         replace(file, &bytes, 0o600)?;

@@ -107,7 +107,7 @@ impl SavedCounters {
         for id in targets {
             if let Some(&group) = groups.get(&id.group) {
                 let record = Record::Target(group, &id.target, TargetCounts::default());
-                self.0 = postcard::to_extend(&record, self.0).ok()?;
+                postcard::to_extend(&record, &mut self.0).ok()?;
             }
         }
         Some(self)
@@ -124,7 +124,7 @@ impl SavedCounters {
         is_valid.then_some(saved).ok_or(ReadError::Record)
     }
 
-    fn records(&self) -> impl Iterator<Item = postcard::Result<Record<'_>>> {
+    fn records(&self) -> impl Iterator<Item = Result<Record<'_>, ReadError>> {
         let mut rest = &*self.0;
         iter::from_fn(move || {
             if rest.is_empty() {
@@ -132,7 +132,7 @@ impl SavedCounters {
             }
             let (record, after) = match postcard::take_from_bytes(rest) {
                 Ok((record, after)) => (Ok(record), after),
-                Err(error) => (Err(error), &[][..]),
+                Err(_) => (Err(ReadError::Record), &[][..]),
             };
             rest = after;
             Some(record)

@@ -35,7 +35,7 @@ struct PackedScope(Box<[u8]>);
 
 impl PackedScope {
     fn new(scope: &IncidentScope) -> Self {
-        let bytes = postcard::to_allocvec(scope).expect("a vector takes any scope");
+        let bytes = postcard::to_vec(scope).expect("a vector takes any scope");
         Self(bytes[..].into())
     }
 }

@@ -92,9 +92,11 @@ impl SavedCounters {
     /// These counters may be months old, and a heartbeat may have ended each of their silences.
     fn without_silences(&self) -> Option<Self> {
         let records = self.records().flatten();
-        let mut kept = records.filter(|record| !matches!(record, Record::Silence(..)));
-        let content = kept.try_fold(Vec::new(), |all, record| postcard::to_extend(&record, all));
-        content.ok().map(Self)
+        let mut content = Vec::new();
+        for record in records.filter(|record| !matches!(record, Record::Silence(..))) {
+            postcard::to_extend(&record, &mut content).ok()?;
+        }
+        Some(Self(content))
     }
 
     /// Returns `None` if the sessions do not fit these counters.
@@ -107,7 +109,8 @@ impl SavedCounters {
             Some(next)
         })
         .peekable();
-        let mut merged = postcard::to_extend(&start, Vec::with_capacity(self.0.len())).ok()?;
+        let mut merged = Vec::with_capacity(self.0.len());
+        postcard::to_extend(&start, &mut merged).ok()?;
         let mut position = 0;
         for record in self.records().flatten().skip(1) {
             match record {
@@ -116,9 +119,9 @@ impl SavedCounters {
                 Record::Service(..) | Record::Silence(..) if position <= targets => continue,
                 _ => {}
             }
-            merged = postcard::to_extend(&record, merged).ok()?;
+            postcard::to_extend(&record, &mut merged).ok()?;
             while let Some((_, record)) = newer.next_if(|(target, _)| *target == position) {
-                merged = postcard::to_extend(&record, merged).ok()?;
+                postcard::to_extend(&record, &mut merged).ok()?;
             }
         }
         (newer.next().is_none() && rest.is_empty()).then_some(Self(merged))

@@ -35,8 +35,7 @@ impl<'a> RecordWriter<'a> {
     }
 
     pub fn write(&mut self, record: &impl Serialize) -> io::Result<()> {
-        let written = postcard::to_extend(record, std::mem::take(&mut self.chunk));
-        self.chunk = written.map_err(|error| io::Error::other(error.to_string()))?;
+        postcard::to_extend(record, &mut self.chunk).map_err(io::Error::other)?;
         if self.chunk.len() >= CHUNK_SIZE {
             self.flush()?;
         }
