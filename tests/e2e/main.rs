@@ -1,8 +1,6 @@
 //! The end-to-end tests: the real program, in network namespaces, beside its real peers. They are one binary, so that they are
 //! linked once.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 mod cluster;
 mod hosts;
 mod monitor;

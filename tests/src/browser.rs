@@ -218,7 +218,7 @@ impl<'net> Browser<'net> {
         let wanted = json!({"using": "css selector", "value": selector});
         let found = self.command("/element", &wanted);
         let id = found.as_object().and_then(|found| found.values().next());
-        format!("/element/{}/{command}", id.map(text).unwrap_or_default())
+        format!("/element/{}/{command}", id.map_or_default(text))
     }
 
     /// Sends a command of the Chrome DevTools Protocol.

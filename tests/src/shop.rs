@@ -144,7 +144,7 @@ impl Shop {
 
     /// Returns the monitor's log.
     pub fn log(&self) -> String {
-        self.monitor.as_ref().map(Process::stderr).unwrap_or_default()
+        self.monitor.as_ref().map_or_default(Process::stderr)
     }
 
     /// Runs a script on the monitor's machine, and returns its output.

@@ -205,10 +205,8 @@ fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
     let service = report.service.as_ref().map(|name| format!("service {name}, "));
     writeln!(f, "{}{since} to {until}", service.unwrap_or_default())?;
     report.missing.iter().try_for_each(|missing| writeln!(f, "{missing}"))?;
-    let budget = report
-        .objective
-        .map(|objective| format!("budget left of {objective} %"))
-        .unwrap_or_default();
+    let budget =
+        report.objective.map_or_default(|objective| format!("budget left of {objective} %"));
     let head = |first, has_targets| {
         [
             first,
@@ -272,7 +270,7 @@ fn write_network(
     network: &NetworkReport,
     zone: &TimeZone,
 ) -> fmt::Result {
-    let count = |count: Option<u64>| count.map(|count| count.to_string()).unwrap_or_default();
+    let count = |count: Option<u64>| count.map_or_default(|count| count.to_string());
     // Single hosts have no counts, and old parts of the history may lack them.
     let has_counts = network.scopes.iter().any(|scope| scope.pings_sent.is_some());
     let [sent, lost] = if has_counts { ["pings sent", "lost"] } else { [""; 2] };

@@ -91,7 +91,7 @@ impl StatusArgs {
                 if self.nagios {
                     return tell_unknown(&format!("{error:#}"));
                 }
-                refuse(&error);
+                let _ = refuse(&error);
                 return Ok(ExitCode::from(PluginStatus::Unknown as u8));
             }
         };

@@ -52,7 +52,7 @@ pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, St
     let exporter = start(fleet, Load::each_second(targets))?;
     Ok(exporter.watch("smokeping_prober", targets, window, || {
         let answer = http::get(&fleet.net.monitor, exporter.at, "/metrics");
-        let scrape = Scrape::parse(&answer.map(|answer| answer.body).unwrap_or_default());
+        let scrape = Scrape::parse(&answer.map_or_default(|answer| answer.body));
         let all = |name: &str| scrape.sum(name, &[]) as f64;
         (all("smokeping_requests_total"), all("smokeping_response_duration_seconds_count"))
     }))

@@ -477,8 +477,8 @@ fn resolve_within(net: &Net, group: &str, timeout: Duration) -> Option<Vec<Strin
     let mut answer = [0; 512];
     let length = socket.recv(&mut answer).ok()?;
     // Each record ends with its address.
-    let records = answer[question.len()..length].chunks_exact(16);
-    let addresses = records.map(|record| <[u8; 4]>::try_from(&record[12..]).unwrap());
+    let (records, _) = answer[question.len()..length].as_chunks::<16>();
+    let addresses = records.iter().map(|record| <[u8; 4]>::try_from(&record[12..]).unwrap());
     let mut addresses: Vec<_> = addresses.map(|ip| Ipv4Addr::from(ip).to_string()).collect();
     addresses.sort();
     Some(addresses)

@@ -146,7 +146,7 @@ mod tests {
     fn circle(files: &[(&str, &str)]) -> String {
         let sources = files.iter().map(|&(file, text)| (file.to_owned(), text.to_owned()));
         let error = check_sources(&sources.collect::<Vec<_>>()).err();
-        let error = error.map(|error| error.to_string()).unwrap_or_default();
+        let error = error.map_or_default(|error| error.to_string());
         let files = error.split("x/src/").skip(1);
         let files: Vec<_> = files.flat_map(|rest| rest.split(".rs").take(1)).collect();
         files.join(" ")

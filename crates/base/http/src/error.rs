@@ -62,7 +62,7 @@ impl HttpError {
             let cause = cause.clone();
             return Self::Tls { server, cause };
         }
-        let cause = causes(&error).last().map(ToString::to_string).unwrap_or_default();
+        let cause = causes(&error).last().map_or_default(ToString::to_string);
         if error.is_connect() {
             return Self::Connect { server, cause };
         }

@@ -42,7 +42,9 @@ impl Proxy {
         let matcher = match self {
             Self::Environment if !is_local(url) => Matcher::from_env(),
             Self::Environment | Self::None => return Ok(None),
-            Self::Configured { url, no_proxy } => Matcher::builder().all(url).no(no_proxy).build(),
+            Self::Configured { url, no_proxy } => {
+                Matcher::builder().all(url).no(no_proxy).build_lossy()
+            }
         };
         let origin: Uri = url.origin().ascii_serialization().parse()?;
         // `ALL_PROXY` often names a SOCKS proxy that is meant for other programs.
@@ -55,7 +57,7 @@ impl Proxy {
         Ok(Some(ChosenProxy {
             settings: login.fold(plain, reqwest::Proxy::custom_http_auth),
             // The matcher has taken user and password out of it.
-            name: proxy.uri().authority().map(ToString::to_string).unwrap_or_default(),
+            name: proxy.uri().authority().map_or_default(ToString::to_string),
         }))
     }
 }

@@ -324,7 +324,7 @@ mod tests {
         for content in ["x".repeat(MAX_CONTENT), "small again".to_owned()] {
             file.write_json(&content).unwrap();
             file.settle(true).unwrap();
-            assert!(read(&path) == format!("{content:?}"));
+            assert_eq!(read(&path), format!("{content:?}"));
             assert!(!patches_of(&path).exists());
         }
     }

@@ -178,7 +178,7 @@ fn options(text: &str, most_values: usize) -> serde_saphyr::Options {
 }
 
 fn report(error: &serde_saphyr::Error, problems: &Problems) {
-    let place = error.location().map(place).unwrap_or_default();
+    let place = error.location().map_or_default(place);
     let message = syntax::explain(error);
     let suffix = format!(" at line {}, column {}", place.line, place.column);
     let message = message.strip_suffix(&suffix).unwrap_or(&message);

@@ -175,7 +175,7 @@ mod tests {
             steps.chain([name]).collect::<Vec<_>>().join(" ")
         };
         [watch.claim_of_leader(&own, &rows), watch.claim_of_follower(&own, &rows)]
-            .map(|claim| claim.map(describe).unwrap_or_default())
+            .map(|claim| claim.map_or_default(describe))
     }
 
     #[test]

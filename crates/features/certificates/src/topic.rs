@@ -125,7 +125,7 @@ mod tests {
                 other.hear(&TopicMessage::parse(1, &bytes).unwrap()).unwrap();
             }
             other.set_heard(1, Moment(10));
-            assert!(other.sightings(Moment(9))[0] == own.own.load_full());
+            assert_eq!(other.sightings(Moment(9))[0], own.own.load_full());
         };
         let mut announcer = own.announcer(0);
         converge(&mut *announcer, 0..4_000, 1);

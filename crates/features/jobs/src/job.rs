@@ -66,7 +66,7 @@ impl Job {
 
     /// Returns whether another listed host would report under the name of this job's host.
     pub(crate) fn has_namesake(&self, fleet: &Fleet) -> bool {
-        let named = self.host.as_ref().map(|host| fleet.named(host)).unwrap_or_default();
+        let named = self.host.as_ref().map_or_default(|host| fleet.named(host));
         named.iter().any(|&other| {
             !fleet.is_same_host(named[0], other)
                 || fleet.target(other).is_some_and(|target| fleet.plain_name(target).is_some())

@@ -63,8 +63,8 @@ fn row(
     of: AvailabilityReport,
     quality: Option<&ScopeQuality>,
 ) -> [String; 23] {
-    let optional = |value: Option<f64>| value.map(|value| value.to_string()).unwrap_or_default();
-    let count = |count: Option<u64>| count.map(|count| count.to_string()).unwrap_or_default();
+    let optional = |value: Option<f64>| value.map_or_default(|value| value.to_string());
+    let count = |count: Option<u64>| count.map_or_default(|count| count.to_string());
     let endpoints = quality.and_then(|quality| quality.endpoints.as_ref());
     [
         group.to_owned(),

@@ -72,7 +72,7 @@ impl Default for HttpQuery {
             path: "/".into(),
             headers: Arc::default(),
             tls: None,
-            valid_statuses: Arc::new([200..=399]),
+            valid_statuses: Arc::new([RangeInclusive::new(200, 399)]),
             body: None,
             redirects: None,
             is_handshake_only: false,

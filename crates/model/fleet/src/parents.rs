@@ -82,7 +82,7 @@ impl Fleet {
             parents.collect()
         });
         let parents = parents.get(class.get());
-        parents.map(|parents| &**parents).unwrap_or_default()
+        parents.map_or_default(|parents| &**parents)
     }
 
     /// Finds a parent. One without a group is the only target of that name.

@@ -224,7 +224,7 @@ impl Fleet {
         let mut hosts = Vec::new();
         let mut seen = HashSet::default();
         for &index in &*targets {
-            let own = self.target(index).map(|target| self.locations(target)).unwrap_or_default();
+            let own = self.target(index).map_or_default(|target| self.locations(target));
             let is_comparable = !own.is_empty() && !seen.is_empty();
             if hosts.is_empty() || is_comparable && own.iter().all(|one| !seen.contains(one)) {
                 hosts.push(index);

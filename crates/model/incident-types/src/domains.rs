@@ -303,7 +303,7 @@ impl Domains {
             fleet.all_labels_of(target).cloned().chain([group]).collect()
         };
         let hosts: Vec<_> = hosts.iter().filter_map(|&host| fleet.target(host)).collect();
-        let mut shared = hosts.first().map(|first| labels_of(first)).unwrap_or_default();
+        let mut shared = hosts.first().map_or_default(|first| labels_of(first));
         for same in hosts.chunk_by(|one, next| (one.class, one.labels) == (next.class, next.labels))
         {
             let target = same[0];

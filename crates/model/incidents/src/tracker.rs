@@ -75,7 +75,7 @@ impl Tracker {
         let last_times = saved.as_ref().and_then(|saved| saved.clock);
         let (open, hosts) = saved.map(SavedIncidents::restore).unzip();
         let ledger = Ledger::new(locale, open.unwrap_or_default(), ended);
-        let (inventory, due) = hosts.map(SavedHosts::restore).unwrap_or_default();
+        let (inventory, due) = hosts.map_or_default(SavedHosts::restore);
         Self { stages: Stages::new(inventory, due, ledger), last: None, last_times }
     }
 

@@ -344,7 +344,7 @@ impl Targets<'_> {
                 Some(query.map_err(|error| ItemError::Wrong(error.to_string()))?)
             }
             _ if url.is_some() => {
-                let what = address::parse(item.text).err().map(String::from).unwrap_or_default();
+                let what = address::parse(item.text).err().map_or_default(String::from);
                 return Err(ItemError::Wrong(format!("{what}, or probe: http")));
             }
             _ => None,

@@ -311,7 +311,7 @@ impl Daemon {
 
     /// Returns the state of the last run, for as long as parts of it must be carried over into new saves.
     pub fn earlier_state(&self) -> Weak<SavedState> {
-        self.earlier.as_ref().map(Arc::downgrade).unwrap_or_default()
+        self.earlier.as_ref().map_or_default(Arc::downgrade)
     }
 
     /// Returns what scrapes read.

@@ -59,7 +59,7 @@ impl SavedHolders {
 
 fn read(folder: &Path) -> Arc<[u64]> {
     let saved = FILE.read(folder, |json| FILE.parse_json(&json, |saved: &Saved| saved.format));
-    saved.map(|saved| saved.keys.into()).unwrap_or_default()
+    saved.map_or_default(|saved| saved.keys.into())
 }
 
 struct HolderFile {

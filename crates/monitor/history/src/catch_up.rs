@@ -204,7 +204,7 @@ impl<'a> CatchUp<'a> {
         let excerpt = self.ledger.answer(request, self.live);
         let mut bytes = excerpt.and_then(|excerpt| excerpt.as_ref().map_or(Ok(Vec::new()), encode));
         // After an error the answer is empty, so that the peer asks another monitor without waiting.
-        let sent = bytes.as_mut().map(std::mem::take).unwrap_or_default();
+        let sent = bytes.as_mut().map_or_default(std::mem::take);
         self.outgoing.insert(peer, Transfer::new(id, sent));
         self.send_part(peer, id, 0);
         bytes.map(drop)

@@ -108,8 +108,7 @@ impl Listing {
         }
         self.fleet
             .target(index)
-            .map(|target| label_texts(self.fleet.all_labels_of(target)))
-            .unwrap_or_default()
+            .map_or_default(|target| label_texts(self.fleet.all_labels_of(target)))
     }
 
     /// Returns the start of a target's window, if that has only just begun.

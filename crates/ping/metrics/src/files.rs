@@ -150,7 +150,7 @@ impl FileMetrics {
     /// Returns how many entries of a list are invalid, and why the first ones are.
     pub fn skipped(&self, id: &ListId) -> (usize, Vec<String>) {
         let known = lock(&self.known);
-        known.get(id).map(|list| list.skipped.clone()).unwrap_or_default()
+        known.get(id).map_or_default(|list| list.skipped.clone())
     }
 
     /// Sets the lists that have targets that are not probed. All other readable lists count as fully probed.

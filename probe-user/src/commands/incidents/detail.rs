@@ -74,11 +74,10 @@ fn facts(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> {
         ("kind", Some(report.kind.name().to_owned())),
         (
             "rule",
-            Some(format!("{}: {}", report.rule, report.reason))
-                .filter(|_| !report.reason.is_empty()),
+            (!report.reason.is_empty()).then(|| format!("{}: {}", report.rule, report.reason)),
         ),
         ("when", Some(period(report, now))),
-        ("affected", Some(affected).filter(|_| report.peak > 1 && !report.is_of_restarts())),
+        ("affected", (report.peak > 1 && !report.is_of_restarts()).then_some(affected)),
         ("dead parent", parent),
         ("trace", evidence.path.clone()),
         ("elsewhere", elsewhere),

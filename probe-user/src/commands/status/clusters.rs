@@ -31,7 +31,7 @@ pub(super) fn run(api: &ApiArgs) -> anyhow::Result<ExitCode> {
     let (ClusterList { clusters }, body, monitor) = match runtime()?.block_on(answer) {
         Ok(answer) => answer,
         Err(error) => {
-            refuse(&error);
+            let _ = refuse(&error);
             return Ok(ExitCode::from(PluginStatus::Unknown as u8));
         }
     };

@@ -163,7 +163,6 @@ fn write_via(control: &mut [u8; CONTROL], via: &Via, is_ipv6: bool) -> usize {
 }
 
 /// Writes one control message to the start of `control`, and returns its length.
-#[expect(clippy::cast_ptr_alignment, reason = "written unaligned")]
 fn write_control<T: Copy>(control: &mut [u8], level: i32, kind: i32, value: T) -> usize {
     // SAFETY: it accesses no memory.
     let length = unsafe { libc::CMSG_LEN(size_of::<T>() as u32) } as usize;

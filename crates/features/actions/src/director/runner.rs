@@ -279,7 +279,7 @@ impl RuleRunner {
         let mut failures = self.orders.failures();
         let (order, Failure { error, last_line, .. }) = failures.next()?;
         let host = &order.target;
-        let line = last_line.as_ref().map(|line| format!(" ({line})")).unwrap_or_default();
+        let line = last_line.as_ref().map_or_default(|line| format!(" ({line})"));
         let others = match failures.count() {
             0 => String::new(),
             count => format!(", and for {count} more"),

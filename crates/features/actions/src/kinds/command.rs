@@ -176,13 +176,13 @@ fn environment(event: &ActionEvent) -> Vec<(&'static str, String)> {
         ("HEARTPROBE_GROUP", event.group.clone()),
         ("HEARTPROBE_TARGET", event.target.clone()),
         ("HEARTPROBE_SERVICE", event.service.clone().unwrap_or_default()),
-        ("HEARTPROBE_ADDRESS", event.address.map(|ip| ip.to_string()).unwrap_or_default()),
+        ("HEARTPROBE_ADDRESS", event.address.map_or_default(|ip| ip.to_string())),
         ("HEARTPROBE_FROM", event.from.map_or("", ReportedState::name).to_owned()),
         ("HEARTPROBE_TO", event.to.name().to_owned()),
         ("HEARTPROBE_CAUSE", event.cause.clone()),
         ("HEARTPROBE_CAUSE_KIND", event.cause_kind().map_or("", CauseKind::name).to_owned()),
         ("HEARTPROBE_EXPLANATION", event.explanation()),
-        ("HEARTPROBE_TOKEN", event.token.map(|token| token.to_string()).unwrap_or_default()),
+        ("HEARTPROBE_TOKEN", event.token.map_or_default(|token| token.to_string())),
     ];
     if let Some(notice) = &event.incident {
         let incident = &notice.report;

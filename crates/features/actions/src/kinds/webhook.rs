@@ -194,7 +194,7 @@ impl Webhook {
             request = request.header("webhook-signature", signatures.join(" "));
         }
         let mut request = request.body(body.into()).map_err(ActionError::Request)?;
-        let of_format = format.map(|format| format.headers(events)).unwrap_or_default();
+        let of_format = format.map_or_default(|format| format.headers(events));
         for (name, value) in of_format.iter().chain(&self.headers) {
             request.headers_mut().insert(name, value.clone());
         }

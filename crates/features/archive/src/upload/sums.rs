@@ -97,11 +97,8 @@ pub(super) fn collect(reading: &Reading<'_>) -> Vec<SumRow> {
         [""].into_iter().chain(labels).map(|label| (label, HashMap::new())).collect();
     for cohort in reading.history.cohorts(reading.snapshot) {
         let hosts = cohort.targets.len() as u64;
-        let mut outages = cohort
-            .targets
-            .first()
-            .map(|&number| reading.history.outages(number))
-            .unwrap_or_default();
+        let mut outages =
+            cohort.targets.first().map_or_default(|&number| reading.history.outages(number));
         outages.retain(|outage| outage.time.start < period.end && period.start < outage.time.end);
         // An outage that outlasts its maintenance counts in the period in which it does so.
         let is_continued = outages.first().is_some_and(|outage| {

@@ -27,8 +27,7 @@ pub(super) async fn send(
     let Some(port) = listener.live.ports.get()?.beats else {
         return Some(BeatFate::Stranger);
     };
-    let members =
-        listener.members.as_ref().map(|members| members.borrow().clone()).unwrap_or_default();
+    let members = listener.members.as_ref().map_or_default(|members| members.borrow().clone());
     let others = members
         .iter()
         .filter(|member| member.is_live)

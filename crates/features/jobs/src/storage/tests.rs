@@ -126,7 +126,7 @@ fn idle_monitor_saves_until_when_it_listened_without_rewriting_the_records() {
                     listened_until(folder.path())
                 );
             }
-            assert!(records() == before);
+            assert_eq!(records(), before);
         }
         assert_eq!(state_after_restart(folder.path()), JobState::Failed);
         assert!(read_files(folder.path()).unwrap().was_killed);

@@ -95,7 +95,7 @@ impl LatencySubject {
             Some(_) => None,
         };
         let mut labels: BTreeMap<_, _> =
-            found.map(|(_, target)| label_texts(fleet.all_labels_of(target))).unwrap_or_default();
+            found.map_or_default(|(_, target)| label_texts(fleet.all_labels_of(target)));
         labels.insert("group".to_owned(), id.group.to_string());
         Self {
             series: Some(Series::host(&id)),
@@ -144,8 +144,8 @@ impl LatencySubject {
         let matcher = TargetMatcher { labels: Some(labels), ..TargetMatcher::default() };
         let first = matcher.filter(overview, fleet.iter()).next();
         let first = first.and_then(|index| fleet.target(index));
-        let zones = first.map(|target| Series::zones(fleet, target, topology)).unwrap_or_default();
-        let path = first.map(|target| fleet.zone_of(target, topology)).unwrap_or_default();
+        let zones = first.map_or_default(|target| Series::zones(fleet, target, topology));
+        let path = first.map_or_default(|target| fleet.zone_of(target, topology));
         let mut fits = vec![true; path.len()];
         for (index, target) in
             fleet.iter().take_while(|_| !path.is_empty() && !threads::is_abandoned())

@@ -111,7 +111,7 @@ impl Clocks {
     }
 
     pub fn history(&self, host: TargetIndex) -> History {
-        self.get(host).map(|state| state.history).unwrap_or_default()
+        self.get(host).map_or_default(|state| state.history)
     }
 
     /// Returns the symptom that a host has now.

@@ -241,10 +241,8 @@ impl Stages {
         if !inventory.needs_recount(up, clock) {
             return false;
         }
-        let empty = inventory
-            .starting
-            .map(|_| due.census.empty_groups(&inventory.fleet))
-            .unwrap_or_default();
+        let empty =
+            inventory.starting.map_or_default(|_| due.census.empty_groups(&inventory.fleet));
         inventory.recount(up, &empty, &due.groups.running(), clock);
         let removed = inventory.records.unannounced();
         due.census.set_removed(removed.flat_map(|(_, host)| &host.domains));

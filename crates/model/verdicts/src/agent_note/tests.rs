@@ -49,7 +49,7 @@ impl Listener {
 
     fn shown(&self, second: u64) -> String {
         let failure = self.notes.failure(self.beat, Moment(second * SECOND));
-        failure.map(ToString::to_string).unwrap_or_default()
+        failure.map_or_default(ToString::to_string)
     }
 }
 

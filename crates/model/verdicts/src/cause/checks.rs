@@ -58,7 +58,7 @@ mod tests {
             (Cause::RestartAnnounced, Some(Cause::RestartAnnounced)),
         ] {
             let checked = cause.clone().with_checks(checks.clone());
-            let rest = rest.map(|rest| format!("{rest}; ")).unwrap_or_default();
+            let rest = rest.map_or_default(|rest| format!("{rest}; "));
             assert_eq!(checked.to_string(), format!("{rest}app: HTTP 503"));
             assert_eq!(checked.to_bits(), cause.to_bits());
             assert_eq!(checked.facts().kind, cause.facts().kind);

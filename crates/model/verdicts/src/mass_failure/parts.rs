@@ -154,13 +154,13 @@ impl Parts {
     /// Counts all hosts of a part, for a failure that was noticed at `since`.
     pub fn all(&self, part: SharedPart, since: Moment) -> PartCounts {
         let part = self.sums.parts.get(&part);
-        part.map(|part| part.all.total(since)).unwrap_or_default()
+        part.map_or_default(|part| part.all.total(since))
     }
 
     /// Counts the hosts at the unexplained locations of a part.
     pub fn unexplained(&self, part: SharedPart, now: Moment) -> PartCounts {
         let part = self.sums.parts.get(&part);
-        part.map(|part| part.unexplained.total(now)).unwrap_or_default()
+        part.map_or_default(|part| part.unexplained.total(now))
     }
 
     /// Returns how many hosts at unexplained locations have recently fallen silent.

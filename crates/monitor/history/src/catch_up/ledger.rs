@@ -262,7 +262,7 @@ impl Ledger {
         let [members, maintenance] = Listing::of(&live.whole_fleet(), &Arc::default());
         // Reading the names of a million members is slow, so it is skipped if none has joined.
         let joined = live.extensions.board::<HistoryBoard>().membership.load().latest();
-        let listings = [Some(members).filter(|_| joined >= since + skew), Some(maintenance)];
+        let listings = [(joined >= since + skew).then_some(members), Some(maintenance)];
         for listing in listings.into_iter().flatten().filter(|_| !is_copy) {
             spans.extend(
                 listing

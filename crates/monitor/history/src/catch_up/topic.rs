@@ -206,8 +206,7 @@ struct Mail<'a> {
 
 impl Announcer for Mail<'_> {
     fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
-        let mut news =
-            self.peer.map(|peer| std::mem::take(&mut *lock(&peer.outbox))).unwrap_or_default();
+        let mut news = self.peer.map_or_default(|peer| std::mem::take(&mut *lock(&peer.outbox)));
         if Instant::now() >= self.next_hello {
             self.next_hello = Instant::now() + HELLO_INTERVAL;
             news.push_back(Carried::new(&Message::Hello));

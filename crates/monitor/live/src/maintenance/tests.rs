@@ -369,6 +369,6 @@ fn mistyped_conditions_are_found() {
         ("rack!=r1,group!=db,target!~web.*,dc!=", ""),
     ] {
         let doubt = SelectorDoubt::find(&selector.to_owned().try_into().unwrap(), &fleet());
-        assert_eq!(doubt.map(|doubt| doubt.to_string()).unwrap_or_default(), expected);
+        assert_eq!(doubt.map_or_default(|doubt| doubt.to_string()), expected);
     }
 }

@@ -284,7 +284,7 @@ impl IncidentStorage {
         end: impl FnOnce(SavedIncidents) -> Vec<Arc<Incident>>,
     ) -> Vec<Arc<Incident>> {
         let mut queued = self.queue.lock();
-        let ended = queued.late.take().map(end).unwrap_or_default();
+        let ended = queued.late.take().map_or_default(end);
         queued.ended.extend(ended.iter().cloned());
         ended
     }

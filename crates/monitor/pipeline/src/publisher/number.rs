@@ -78,7 +78,7 @@ impl TargetOrService {
             }
             Self::Service(index) => {
                 let name = |service: &Service| service.name.clone();
-                verdict.cause(|_| fleet.service(index).map(name).unwrap_or_default())
+                verdict.cause(|_| fleet.service(index).map_or_default(name))
             }
         }
     }

@@ -137,8 +137,8 @@ fn slow_reader_reaches_the_same_state() {
     };
     let id = |host| TargetId { group: "web".into(), target: format!("host-{host}").into() };
     let truth: Picture = (0..HOSTS).map(|host| (Subject::Target(id(host)), truth(host))).collect();
-    assert!(reader.picture == truth);
-    assert!(picture(&publisher.live.snapshot()) == truth);
+    assert_eq!(reader.picture, truth);
+    assert_eq!(picture(&publisher.live.snapshot()), truth);
 }
 
 #[test]

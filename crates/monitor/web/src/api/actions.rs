@@ -49,7 +49,7 @@ pub(super) fn effects_on(overview: &Overview<'_>, index: TargetIndex) -> Vec<Act
         let (number, _) = fleet.services_of(index).find(|(_, service)| *service.name == *name)?;
         let verdict = overview.service_verdict(number);
         let since = overview.time(verdict.since()).duration_since(UNIX_EPOCH);
-        Some(since.ok()?.as_millis() as u64).filter(|_| !verdict.state().is_up())
+        (!verdict.state().is_up()).then_some(since.ok()?.as_millis() as u64)
     };
     let id = fleet.id_of(target);
     let extensions = overview.own.live.extensions.all();

@@ -98,8 +98,7 @@ impl PagingReport {
     /// `show` formats its time.
     pub fn sentence(&self, show: impl Fn(&str) -> String) -> String {
         let reason = &self.reason;
-        let incident =
-            self.incident.as_ref().map(|id| format!(", incident {id}")).unwrap_or_default();
+        let incident = self.incident.as_ref().map_or_default(|id| format!(", incident {id}"));
         let [message, present, future] = match self.severity {
             // Without a rule, the monitor does not know whether anything alerts.
             Some(Severity::Critical) if self.deliveries.is_empty() => {

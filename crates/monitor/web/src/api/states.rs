@@ -210,13 +210,13 @@ fn read(live: &Live, last: &LastStates, alphabet: Alphabet) -> FleetStates {
     let groups = groups.filter(|((group, _), _)| !group.gone);
     FleetStates {
         fleet: fleet.version,
-        heat_bounds: alphabet.heat.map(Heat::bounds).unwrap_or_default().to_vec(),
+        heat_bounds: alphabet.heat.map_or_default(Heat::bounds).to_vec(),
         groups: groups
             .map(|((group, part), known_dead)| GroupStates {
                 known_dead,
                 group: group.name.to_string(),
                 states: part.pick(&all),
-                heat: heat.as_ref().map(|all| part.pick(all)).unwrap_or_default(),
+                heat: heat.as_ref().map_or_default(|all| part.pick(all)),
             })
             .collect(),
     }

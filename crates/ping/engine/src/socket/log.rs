@@ -20,7 +20,7 @@ use super::verify;
 /// Logs why a ping did not leave.
 pub fn log_send_error(errno: i32, error: &io::Error, to: Option<SocketAddr>, times: u64) {
     let advice = send_advice(errno);
-    let to = to.map(|to| to.ip().to_string()).unwrap_or_default();
+    let to = to.map_or_default(|to| to.ip().to_string());
     let times = again(times);
     tracing::warn!(
         address = %to, errno,

@@ -24,7 +24,7 @@ fn last_beat(context: &Context, service: ServiceIndex) -> (InterfaceIndex, Momen
     let observed = &context.observed;
     let row = observed.sessions.row_index(service);
     let interface = observed.table.hosts()[row].interface();
-    let at = Some(observed.table.rows()[row].newest_beat().at).filter(|_| interface.is_known());
+    let at = interface.is_known().then(|| observed.table.rows()[row].newest_beat().at);
     (interface, Moment(at.unwrap_or(0)))
 }
 
@@ -114,7 +114,7 @@ impl Heartbeats {
             since.map_err(|interface| interface.index)
         };
         // eBPF receives on for a while after a VLAN has failed, until the sender's router notices.
-        let proof = |beat| Some(beat).filter(|_| vlan.is_none()).unwrap_or_default();
+        let proof = |beat| if vlan.is_none() { beat } else { Moment::default() };
         let by_own_beat = status(proof(own_beat));
         // Compare the links only while both are in use: a failure may have changed the route since.
         let is_current = now.since(own_beat) < known.policy_limits(newest.session).interval;

@@ -30,7 +30,7 @@ pub struct HostPath {
 impl HostPath {
     /// Returns the interfaces that the host needs, the most certain first.
     pub fn interfaces(&self) -> [InterfaceIndex; 4] {
-        let [first, last] = Some(self.former).filter(|_| self.is_rerouted()).unwrap_or_default();
+        let [first, last] = if self.is_rerouted() { self.former } else { Default::default() };
         [self.incoming, first, last, self.outgoing]
     }
 

@@ -143,7 +143,7 @@ fn targets_are_spread_over_paths_by_weight() {
     assert!((share(&routes, 2) - 0.25).abs() < 0.01);
     assert!((share(&routes, 3) - 0.75).abs() < 0.01);
     let routes = Routes::read(&[multipath(&[(2, 0, true), (3, 2, false), (4, 2, false)])]);
-    assert!(share(&routes, 2) == 0.0);
+    assert_eq!(share(&routes, 2), 0.0);
     assert!((share(&routes, 4) - 0.5).abs() < 0.01);
     let routes =
         Routes::read(&[multipath(&[(2, 0, true), (3, 0, true)]), on_link("198.18.0.0/15", 9)]);

@@ -180,7 +180,7 @@ fn each_family_keeps_its_own_address() {
         let (change, _) = look_up(&mut names, Ok(answer));
         let both = names.addresses().both("a.example").unwrap();
         assert_eq!(both.usual.to_string(), "192.0.2.1");
-        (change, both.other.map(|ip| ip.to_string()).unwrap_or_default())
+        (change, both.other.map_or_default(|ip| ip.to_string()))
     };
     assert_eq!(answer(&["192.0.2.1"]), (Change::Resolved, String::new()));
     for (addresses, change, other) in [

@@ -365,7 +365,7 @@ impl Checker {
                 host.is_up && !host.is_in_maintenance || host.lacks_service() && debt.owed == 0
             };
             if count(number, &works) > 0 {
-                domain.none_up = Some(0).filter(|_| number == first[0]);
+                domain.none_up = (number == first[0]).then_some(0);
                 domain.last_up = now;
             } else if has_paged_since(number, domain.last_up) {
                 domain.none_up = domain.none_up.map(|time| time.min(300));

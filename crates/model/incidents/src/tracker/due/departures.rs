@@ -68,7 +68,7 @@ pub fn records_of(
                 && history.past != Past::NeverAnswered
                 && history.downtime.since().is_some()
                 && (is_unwatched || history.allowance.is_zero()),
-            services: state.map(|state| state.services.clone()).unwrap_or_default(),
+            services: state.map_or_default(|state| state.services.clone()),
             left,
             history,
             is_announced,

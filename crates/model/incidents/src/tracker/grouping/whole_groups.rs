@@ -105,7 +105,7 @@ fn recipients(facts: &Facts<'_>, shortage: &Shortage, listed: &[TargetIndex]) ->
     let group = &shortage.group;
     let settings = facts.step.settings;
     let memory = facts.groups.memories.get(&*group.name);
-    let mut all = memory.map(|memory| memory.recipients.clone()).unwrap_or_default();
+    let mut all = memory.map_or_default(|memory| memory.recipients.clone());
     for &host in listed {
         groups::add_recipient(facts.known, &mut all, host);
     }

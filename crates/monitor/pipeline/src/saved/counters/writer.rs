@@ -76,7 +76,7 @@ pub(super) fn write(
             .as_ref()
             .and_then(|counters| counters.get(number))
             .filter(|counters| counters.name == group.name);
-        let totals = counters.map(GroupCounters::totals).unwrap_or_default();
+        let totals = counters.map_or_default(GroupCounters::totals);
         let rtt = received.rtt.get(number).copied().unwrap_or_default();
         let group = Record::Group(&group.name, totals, rtt.buckets, rtt.sum_ns);
         records.write(&group)?;

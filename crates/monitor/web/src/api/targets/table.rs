@@ -81,7 +81,7 @@ fn row(overview: &Overview<'_>, index: TargetIndex) -> Option<[String; 12]> {
     let verdict = VerdictReport::of_host(overview, Some(index), verdict, &cause);
     let [rtt, jitter, loss] = [measures::rtt, measures::jitter, measures::loss].map(|measure| {
         let value = reading.as_ref().and_then(measure);
-        value.map(|value| value.to_string()).unwrap_or_default()
+        value.map_or_default(|value| value.to_string())
     });
     Some([
         fleet.group_of(target).name.to_string(),
@@ -92,7 +92,7 @@ fn row(overview: &Overview<'_>, index: TargetIndex) -> Option<[String; 12]> {
         verdict.age_seconds.to_string(),
         verdict.cause,
         is_flapping.to_string(),
-        window.map(|window| window.reason.clone()).unwrap_or_default(),
+        window.map_or_default(|window| window.reason.clone()),
         rtt,
         jitter,
         loss,

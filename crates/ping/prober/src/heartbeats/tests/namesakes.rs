@@ -34,7 +34,7 @@ fn list(world: &mut BeatWorld, services: &[&str]) {
     for number in (0..services.len().max(2) as u32).map(ServiceIndex) {
         let service = fleet.service(number);
         world.set(number.0, service);
-        let sources = service.map(|service| fleet.beat_sources(service)).unwrap_or_default();
+        let sources = service.map_or_default(|service| fleet.beat_sources(service));
         world.services.set_sources(number, sources, &world.rows, &world.sessions);
     }
 }
