@@ -1,6 +1,6 @@
 //! Services whose heartbeats not every monitor has heard.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use heartprobe_tests::{
     cluster::{ALIVE, Cluster, HOST, SILENCE, configure, until_heard, until_live},
@@ -11,6 +11,7 @@ use heartprobe_tests::{
     service::Service,
 };
 use rustix::process::Signal;
+use serde_json::Value;
 
 /// A host without pings.
 const QUIET: &str = "198.19.0.3";
@@ -24,8 +25,12 @@ fn until(monitor: &Daemon<'_>, host: &str, states: [State; 2]) {
     });
 }
 
-fn deaths(monitor: &Daemon<'_>) -> usize {
-    monitor.lines_with("-> dead").len() + monitor.lines_with("-> zombie").len()
+/// Returns the changes to `dead` or `zombie`. Unlike the log's lines, they have the verdict's time.
+fn deaths_since(monitor: &Daemon<'_>, since: SystemTime) -> Vec<Value> {
+    let since = humantime::format_rfc3339_millis(since);
+    let page = monitor.json(&format!("events?state=dead,zombie&since={since}"));
+    let events = page["events"].as_array().unwrap().iter();
+    events.filter(|event| event["from"] != event["to"]).cloned().collect()
 }
 
 #[test]
@@ -52,7 +57,7 @@ fn services_that_only_a_dead_monitor_heard_are_unwatched() {
         until(monitor, QUIET, [State::Critical, State::Up]);
         until(monitor, BROKEN, [State::Zombie, State::Dead]);
     }
-    let before = others.map(deaths);
+    let killed = SystemTime::now();
 
     let first = first.restart_unready(Signal::KILL, || {
         for monitor in others {
@@ -66,18 +71,24 @@ fn services_that_only_a_dead_monitor_heard_are_unwatched() {
         };
         let found = poll(Duration::from_mins(2), is_unwatched);
         assert!(found.is_some(), "{}", second.json("incidents"));
-        assert_eq!(others.map(deaths), before, "{}", second.log());
+        for monitor in others {
+            assert_eq!(deaths_since(monitor, killed), [""; 0], "{}", monitor.log());
+        }
 
         to_second.stop();
         for monitor in others {
             until(monitor, ALIVE, [State::Zombie, State::Dead]);
+            let both = || (deaths_since(monitor, killed).len() == 2).then_some(());
+            assert!(poll(SLACK, both).is_some(), "{}", monitor.log());
         }
     });
-    let before = others.map(deaths);
+    let returned = SystemTime::now();
     for monitor in others {
         until(monitor, HOST, [State::Up; 2]);
     }
-    assert_eq!(others.map(deaths), before, "{}\n{}", second.log(), first.log());
+    for monitor in others {
+        assert_eq!(deaths_since(monitor, returned), [""; 0], "{}\n{}", monitor.log(), first.log());
+    }
 }
 
 #[test]
