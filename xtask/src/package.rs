@@ -122,9 +122,7 @@ fn debian_packages(root: &Path) -> Result<Vec<PathBuf>> {
     );
     let architecture = Architecture::native()?;
     let maintainer = maintainer::find()?;
-    // Selecting one package would change the features of dependencies, and compile them again.
-    let build = ["build", "--release", "--locked", "--target-dir", "target"];
-    process::run(process::cargo().current_dir(root).args(build))?;
+    process::run(&mut programs::release_build(root))?;
     let built = |product: Product| root.join("target/release").join(product.name());
     let pack = |product: Product| {
         let tree = Tree::new(root, product, &built(product), &built(Product::Full))?;

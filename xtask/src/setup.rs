@@ -26,7 +26,7 @@ pub use self::{
 use crate::{npm, process, python::PythonTool, toolchain::Toolchain};
 
 /// Debian's compiler with the sources of its `core`: for where rustup has no nightly with rust-src.
-pub const EBPF_PACKAGES: [&str; 5] =
+const EBPF_PACKAGES: [&str; 5] =
     ["cargo-web", "libllvm22", "rust-web-clippy", "rust-web-src", "rustc-web"];
 
 /// A tool, and where it comes from.

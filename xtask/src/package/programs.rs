@@ -1,15 +1,17 @@
 //! The release builds for one architecture. Each program is compiled once and linked twice: with the system's glibc, and statically.
 
 use std::{
+    collections::BTreeSet,
     env, fs,
     path::{Path, PathBuf},
     process::Command,
 };
 
 use anyhow::{Context as _, Result, ensure};
+use serde::Deserialize;
 
 use super::product::Product;
-use crate::{architecture::Architecture, process, setup, toolchain::Toolchain};
+use crate::{architecture::Architecture, process, setup};
 
 /// Every host carries the agent, so its stripped program must be smaller than this, in bytes. The static one also has glibc.
 const AGENT_SIZE_LIMIT: u64 = 8_000_000;
@@ -28,14 +30,12 @@ pub struct Programs {
 pub struct Compiler {
     architecture: Architecture,
     is_cross: bool,
-    /// One that builds the standard library from its sources, where rustup has none for the architecture.
-    from_source: Option<Toolchain>,
 }
 
 impl Compiler {
     /// Returns the one for this machine.
     pub fn native() -> Result<Self> {
-        Ok(Self { architecture: Architecture::native()?, is_cross: false, from_source: None })
+        Ok(Self { architecture: Architecture::native()?, is_cross: false })
     }
 
     /// Returns the one for the other architecture, and installs what it lacks.
@@ -43,7 +43,7 @@ impl Compiler {
     /// # Errors
     /// With what to do, if that cannot be installed.
     pub fn cross(architecture: Architecture) -> Result<Self> {
-        let mut compiler = Self { architecture, is_cross: true, from_source: None };
+        let compiler = Self { architecture, is_cross: true };
         if setup::installed(&compiler.tool("gcc")).is_none() {
             setup::ensure_packages(&[
                 &format!("gcc-{}-linux-gnu", architecture.machine().replace('_', "-")),
@@ -56,13 +56,8 @@ impl Compiler {
         if library.is_some_and(|folder| Path::new(&folder).is_dir()) {
             return Ok(compiler);
         }
-        compiler.from_source = Toolchain::find();
-        let add = || process::run(Command::new("rustup").args(["target", "add", &target]));
-        if compiler.from_source.is_none() && add().is_err() {
-            let advice = || format!("no standard library: run rustup target add {target}");
-            setup::ensure_packages(&setup::EBPF_PACKAGES).with_context(advice)?;
-            compiler.from_source = Some(Toolchain::find().with_context(advice)?);
-        }
+        process::run(Command::new("rustup").args(["target", "add", &target]))
+            .with_context(|| format!("no standard library: run rustup target add {target}"))?;
         Ok(compiler)
     }
 
@@ -81,7 +76,7 @@ impl Compiler {
         let statically = ["--", "-C", "target-feature=+crt-static"];
         for (flags, program) in [(&statically[..], &programs.standalone), (&[], &programs.dynamic)]
         {
-            let (mut cargo, built) = self.cargo(root, product)?;
+            let (mut cargo, built) = self.cargo(root, product);
             process::run(cargo.args(flags))?;
             let mut strip = Command::new(self.tool("strip"));
             process::run(strip.arg("-o").args([program, &built]))?;
@@ -93,25 +88,16 @@ impl Compiler {
     }
 
     /// Returns the command that builds a program, and where it leaves it.
-    fn cargo(&self, root: &Path, product: Product) -> Result<(Command, PathBuf)> {
-        let mut cargo = if let Some(toolchain) = &self.from_source {
-            let mut cargo = toolchain.cargo(root, "rustc")?;
-            cargo.arg("-Zbuild-std");
-            cargo
-        } else {
-            let mut cargo = process::cargo();
-            cargo.arg("rustc");
-            cargo
-        };
-        // Another compiler would replace the build scripts of the usual one.
-        let mut folder = root.join(if self.is_cross { "target/cross" } else { "target" });
+    fn cargo(&self, root: &Path, product: Product) -> (Command, PathBuf) {
+        let mut cargo = process::cargo();
+        let mut folder = root.join("target");
         let profile = match product {
             Product::Agent => "agent",
             Product::Full => "release",
         };
         cargo
             .current_dir(root)
-            .args(["--profile", profile, "--locked", "--bin", product.name()])
+            .args(["rustc", "--profile", profile, "--locked", "--bin", product.name()])
             .args(["--package", product.name(), "--target-dir"])
             .arg(&folder);
         if self.is_cross {
@@ -120,7 +106,7 @@ impl Compiler {
             cargo.args(["--target", &target, "--config", &linker]);
             folder.push(target);
         }
-        Ok((cargo, folder.join(profile).join(product.name())))
+        (cargo, folder.join(profile).join(product.name()))
     }
 
     /// Returns the name of a GNU tool for this architecture.
@@ -133,17 +119,46 @@ impl Compiler {
     }
 }
 
-/// Links the agent statically, from the libraries of `cargo build --release`. `cargo rustc` would
-/// give the dependencies other features, and so compile them again.
+/// Returns the command of the usual release build. Selecting one package would change the features
+/// of dependencies, and compile them again.
+pub fn release_build(root: &Path) -> Command {
+    let mut cargo = process::cargo();
+    cargo.current_dir(root).args(["build", "--release", "--locked", "--target-dir", "target"]);
+    cargo
+}
+
+/// A line of cargo's JSON output.
+#[derive(Deserialize)]
+struct CargoMessage {
+    /// What was built, if that is what the line tells.
+    #[serde(default)]
+    filenames: Vec<PathBuf>,
+}
+
+/// Returns the files of the release build. Their folders differ between versions of cargo.
+fn release_files(root: &Path) -> Result<Vec<PathBuf>> {
+    let printed = process::answer(release_build(root).arg("--message-format=json"));
+    let mut files = Vec::new();
+    for line in printed.context("`cargo build --release` failed")?.lines() {
+        let message: CargoMessage = serde_json::from_str(line).context("read cargo's output")?;
+        files.extend(message.filenames);
+    }
+    Ok(files)
+}
+
+/// Links the agent statically, from the libraries of [`release_build`].
 pub fn link_static_agent(root: &Path) -> Result<PathBuf> {
     let program = root.join("target/release/heartprobe-agent-static");
+    let files = release_files(root)?;
+    let folders: BTreeSet<_> = files.iter().filter_map(|file| file.parent()).collect();
     process::run(
         Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()))
             .current_dir(root)
             .args(["crates/host/agent/src/main.rs", "--edition=2024", "-O"])
             .args(["-Ctarget-feature=+crt-static", "-Cstrip=symbols"])
             .arg("--extern=heartprobe_agent=target/release/libheartprobe_agent.rlib")
-            .args(["-Ldependency=target/release/deps", "-o"])
+            .args(folders.iter().map(|folder| format!("-Ldependency={}", folder.display())))
+            .arg("-o")
             .arg(&program),
     )?;
     Ok(program)
