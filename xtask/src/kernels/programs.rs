@@ -38,9 +38,7 @@ impl GuestPrograms {
             let stripped = folder.join(format!("{}-tests", case.target));
             tests.insert(case.target.clone(), strip(&case.program, &stripped)?);
         }
-        let deps = cases.first().and_then(|case| case.program.parent());
-        let daemon = deps.context("the build left no tests")?.with_file_name("heartprobe");
-        let daemon = strip(&daemon, &folder.join("heartprobe"))?;
+        let daemon = strip(&programs::daemon()?, &folder.join("heartprobe"))?;
         Ok(Self { daemon, tests })
     }
 

@@ -1,7 +1,7 @@
 //! Finds the test programs of the workspace, and builds some of them.
 
 use std::{
-    fs, io,
+    env, fs, io,
     path::{Path, PathBuf},
     process::Stdio,
 };
@@ -173,6 +173,11 @@ fn may_match(name: &str, declared: &[String]) -> bool {
     let words = name.trim_start_matches(':').split(' ');
     let mut segments = words.flat_map(|word| word.split_inclusive("::"));
     segments.all(|segment| declared.iter().any(|known| known.contains(segment)))
+}
+
+/// Returns where a build leaves `heartprobe`: beside this program.
+pub fn daemon() -> Result<PathBuf> {
+    Ok(env::current_exe()?.with_file_name("heartprobe"))
 }
 
 #[cfg(test)]

@@ -42,8 +42,7 @@ impl<'a> TestRun<'a> {
         Ok(Self {
             root,
             ci: process::is_ci(),
-            // Beside this program. Asked now: once the workspace is built again, this program's path is that of a deleted file.
-            daemon: env::current_exe()?.with_file_name("heartprobe"),
+            daemon: super::programs::daemon()?,
             started: Instant::now(),
             done: 0,
             left_out: Vec::new(),
