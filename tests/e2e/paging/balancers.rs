@@ -489,8 +489,9 @@ fn dns_answers_with_healthy_hosts_and_never_with_none() {
     require_root!();
     let net = Net::new();
     let mut machines = HOSTS.map(|host| Machine::start(&net, host));
-    let daemon =
-        Daemon::run(&net.monitor, &config("dns: {listen: '127.0.0.1:9853', zone: hosts.example}"));
+    // A host whose session ends before its pings fail is briefly a zombie, and takes the place.
+    let config = config("dns: {listen: '127.0.0.1:9853', zone: hosts.example}");
+    let daemon = Daemon::run(&net.monitor, &config.replace("500ms", "4s"));
     let until = |expected: &[&str]| {
         poll(after(8), || (resolve(&net, "web")? == expected).then_some(()))
             .unwrap_or_else(|| panic!("{:?}\n{}", resolve(&net, "web"), daemon.log()));
