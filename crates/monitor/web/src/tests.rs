@@ -107,7 +107,8 @@ fn large_scrape_is_complete_with_and_without_gzip() {
     let mut server = Server::start(large());
     let text = heartprobe_live::testing::text(&server.exporter);
     let plain = server.get("/metrics");
-    assert_eq!(plain.text(), text);
+    // The text is too large to print.
+    assert!(plain.text() == text, "the plain scrape differs");
 
     let gzipped = server.ask("GET /metrics", "Accept-Encoding: gzip;q=0.8\r\n");
     assert!(gzipped.headers.contains("\r\ncontent-encoding: gzip\r\n"));
@@ -115,7 +116,7 @@ fn large_scrape_is_complete_with_and_without_gzip() {
     assert!(gzipped.body.len() < plain.body.len() / 5);
     let mut unpacked = String::new();
     GzDecoder::new(&*gzipped.body).read_to_string(&mut unpacked).unwrap();
-    assert_eq!(unpacked, text);
+    assert!(unpacked == text, "the unpacked scrape differs");
     server.stop();
 }
 

@@ -137,8 +137,9 @@ fn slow_reader_reaches_the_same_state() {
     };
     let id = |host| TargetId { group: "web".into(), target: format!("host-{host}").into() };
     let truth: Picture = (0..HOSTS).map(|host| (Subject::Target(id(host)), truth(host))).collect();
-    assert_eq!(reader.picture, truth);
-    assert_eq!(picture(&publisher.live.snapshot()), truth);
+    // These are too large to print.
+    assert!(reader.picture == truth, "the reader has other states");
+    assert!(picture(&publisher.live.snapshot()) == truth, "the snapshot has other states");
 }
 
 #[test]
