@@ -76,8 +76,8 @@ pub struct Headline {
     pub total: u32,
     /// The dead parent, the first measurement, the names of a few hosts, or the cause of a single host's verdict; may be empty.
     pub cause: String,
-    /// The sentence with which it opened, as a [label](crate::summary_label). It is empty if a
-    /// monitor that lacks this field may export the incident, or has done so.
+    /// The sentence with which it opened, as a [label](crate::summary_label). It is empty if the
+    /// incident opened under a release without this field, or beside one.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub summary: String,
     /// The labels that its first hosts share.

@@ -50,12 +50,6 @@ pub trait FleetView {
         false
     }
 
-    /// Returns whether another monitor would drop [`Headline::summary`](crate::Headline::summary).
-    /// Its series of an incident would then differ, and raise a second alert.
-    fn has_peer_without_summaries(&self) -> bool {
-        false
-    }
-
     /// Returns the members that other monitors have in the incident with this id.
     fn members_elsewhere(&self, _id: &str) -> Vec<Arc<crate::SharedMembers>> {
         Vec::new()

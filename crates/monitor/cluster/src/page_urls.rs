@@ -28,8 +28,7 @@ pub struct PageUrls {
 #[derive(Debug, Serialize, Deserialize)]
 struct Carried {
     page_url: String,
-    /// Release 0.10.0 sends none.
-    version: Option<String>,
+    version: String,
 }
 
 /// Returns whether a URL can lead from a browser to another machine's page.
@@ -54,12 +53,7 @@ impl PageUrls {
 
     /// Returns the version that another monitor has told last.
     pub fn version_of(&self, monitor: &str) -> Option<String> {
-        self.peers().get(monitor)?.version.clone()
-    }
-
-    /// Returns whether another monitor ran release 0.10.0 when it was last heard.
-    pub fn has_peer_without_version(&self) -> bool {
-        self.peers().values().any(|peer| peer.version.is_none())
+        Some(self.peers().get(monitor)?.version.clone())
     }
 
     fn peers(&self) -> MutexGuard<'_, HashMap<Arc<str>, Carried>> {
@@ -76,7 +70,7 @@ impl Announcer for UrlAnnouncer<'_> {
             return Vec::new();
         };
         self.0 = None;
-        vec![carry(maintenance, &Carried { page_url, version: Some(VERSION.to_owned()) })]
+        vec![carry(maintenance, &Carried { page_url, version: VERSION.to_owned() })]
     }
 }
 
@@ -107,18 +101,14 @@ fn only_web_addresses_of_other_machines_are_linked() {
 }
 
 #[test]
-fn version_is_that_of_the_last_message() {
+fn peer_learns_the_url_and_the_version() {
     let maintenance = Maintenance::default();
     let sender = PageUrls::default();
     sender.set_own("http://mon-1");
     let receiver = PageUrls::default();
     receiver.names.set(vec!["mon-1".into()]).unwrap();
-    let current = sender.announcer(1).news(&maintenance).remove(0);
-    let of_0_10_0 = carry(&maintenance, &serde_json::json!({"page_url": "http://mon-1"}));
-    for (message, version) in [(current, Some(VERSION)), (of_0_10_0, None)] {
-        receiver.hear(&TopicMessage::parse(0, &message).unwrap()).unwrap();
-        assert_eq!(receiver.version_of("mon-1").as_deref(), version);
-        assert_eq!(receiver.has_peer_without_version(), version.is_none());
-        assert_eq!(receiver.of("mon-1").unwrap(), "http://mon-1");
-    }
+    let message = sender.announcer(1).news(&maintenance).remove(0);
+    receiver.hear(&TopicMessage::parse(0, &message).unwrap()).unwrap();
+    assert_eq!(receiver.version_of("mon-1").unwrap(), VERSION);
+    assert_eq!(receiver.of("mon-1").unwrap(), "http://mon-1");
 }

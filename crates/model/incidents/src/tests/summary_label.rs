@@ -28,16 +28,3 @@ fn label_outlasts_growth_a_restart_and_a_late_adoption() {
     assert_ne!(world.monitors[1].tracker.open()[0].summary, first);
     assert_eq!(labels(world), [&*first, &*first]);
 }
-
-#[test]
-fn incident_that_opens_beside_an_older_monitor_never_gets_the_label() {
-    let world = &mut World::new(fleet(1_000, false), 2);
-    world.hosts.has_peer_without_summaries = true;
-    world.kill(rack(1));
-    world.run(30);
-    world.hosts.has_peer_without_summaries = false;
-    world.restart(0, true);
-    world.restart(1, false);
-    world.run(30);
-    assert_eq!(labels(world), ["", ""]);
-}

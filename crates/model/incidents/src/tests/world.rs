@@ -38,7 +38,6 @@ pub struct Hosts {
     shift: u32,
     /// How often monitors have asked for the maintenance of a group or a removed host.
     pub window_lookups: Cell<u32>,
-    pub has_peer_without_summaries: bool,
 }
 
 impl Hosts {
@@ -113,10 +112,6 @@ impl FleetView for View<'_> {
         let host = self.hosts.name(host);
         let (_, since) = self.hosts.faults[&host];
         Duration::from_millis(self.hosts.time - since - time_to_critical(host, self.lag))
-    }
-
-    fn has_peer_without_summaries(&self) -> bool {
-        self.hosts.has_peer_without_summaries
     }
 
     fn is_unannounced_elsewhere(&self, host: TargetIndex) -> bool {
@@ -211,7 +206,6 @@ impl World {
                 checks: BTreeMap::new(),
                 shift: 0,
                 window_lookups: Cell::new(0),
-                has_peer_without_summaries: false,
             },
             monitors: (0..monitors).map(monitor).collect(),
             settings: IncidentSettings {

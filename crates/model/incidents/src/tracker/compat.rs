@@ -1,9 +1,8 @@
-//! What the tracker does for monitors of older releases, and for the incidents that they opened.
+//! Reads what monitors of older releases send, and the incidents that they opened.
 
 use crate::Incident;
 
-/// Stands for the hosts of elastic groups among the shared members. Monitors of 0.10.0 send and
-/// expect this key.
+/// Monitors of 0.11.0 send this key among the shared members. It stands for no host.
 pub const ELASTIC_HOSTS: u64 = 1;
 
 /// Returns for how many hosts an incident has paged. Release 0.2.0 did not record that, and the

@@ -9,7 +9,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use heartprobe_cluster::{faults::UNWATCHED_AFTER, outages::OutageBoard, page_urls::PageUrls};
+use heartprobe_cluster::{faults::UNWATCHED_AFTER, outages::OutageBoard};
 use heartprobe_fleet::{Class, Fleet};
 use heartprobe_incidents::{
     CrashLoop, Domains, Edge, Finding, FlapOutages, FleetView, HostCondition, IncidentKind,
@@ -52,7 +52,6 @@ pub struct LiveView<'a> {
     gray: &'a GrayFailures,
     unwatched: &'a Unwatched,
     outages: Arc<OutageBoard>,
-    page_urls: Arc<PageUrls>,
     obstacles: Arc<Obstacles>,
     windows: MaintenanceWindows,
     parent_windows: ParentWindows,
@@ -89,7 +88,6 @@ impl<'a> LiveView<'a> {
             absent_kinds: Vec::new(),
             has_lost_past: false,
             outages: live.extensions.board(),
-            page_urls: live.extensions.board(),
             obstacles: live.extensions.board(),
             windows: live.maintenance.current(),
             parent_windows: ParentWindows::of(&overview),
@@ -335,10 +333,6 @@ impl FleetView for LiveView<'_> {
         fleet
             .target(host)
             .is_some_and(|target| board.is_unannounced_elsewhere(fleet.key_of(target)))
-    }
-
-    fn has_peer_without_summaries(&self) -> bool {
-        self.page_urls.has_peer_without_version()
     }
 
     fn members_elsewhere(&self, id: &str) -> Vec<Arc<SharedMembers>> {

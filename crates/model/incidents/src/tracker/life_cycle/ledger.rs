@@ -256,7 +256,7 @@ impl Ledger {
             remainder::name(step, open);
             is_any_over |= open.is_over();
             if std::mem::take(&mut open.is_new) {
-                if !open.is_adopted && !step.view.has_peer_without_summaries() {
+                if !open.is_adopted {
                     let incident = Arc::make_mut(&mut open.incident);
                     incident.headline.summary = summary_label::of(&incident.summary);
                 }

@@ -9,7 +9,6 @@ use crate::{
     shared::MAX_SHARED,
     tracker::{
         clocks::known::KnownHosts,
-        compat::ELASTIC_HOSTS,
         values::{Member, MemberId, OpenIncident, SEVERAL_GROUPS, Status, Step},
     },
 };
@@ -41,10 +40,6 @@ impl PeerStatus {
 
     /// A host that `left_down` here may have left everywhere, so only its key proves a recovery.
     pub fn of(&self, member: &Member, left_down: bool) -> Option<Status> {
-        // The stand-in must not keep an incident open, because the hosts themselves join.
-        if member.key == ELASTIC_HOSTS {
-            return Some(Status::Well);
-        }
         let rest = self.rest.filter(|&rest| rest != Status::Well || !left_down);
         self.by_key.get(&member.key).copied().or(rest)
     }
@@ -76,33 +71,16 @@ pub fn share(known: KnownHosts<'_>, ledger: &mut Ledger) -> SharedOutages {
 }
 
 fn members_to_share(known: KnownHosts<'_>, open: &OpenIncident) -> SharedMembers {
-    let affected = || open.hosts().filter(|(_, member)| member.is_affected);
-    let has_group = |is_elastic| {
-        known.fleet.groups.iter().any(|group| {
-            group.min_up.is_some() == is_elastic && open.incident.groups.contains(&*group.name)
-        })
-    };
-    let is_mixed = open.incident.groups.len() > 1
-        && !open.has_several_groups()
-        && has_group(true)
-        && has_group(false);
-    let has_elastic = is_mixed && affected().any(|(host, _)| known.is_elastic(host));
-    let affected: Vec<_> = has_elastic
-        .then_some((ELASTIC_HOSTS, None))
-        .into_iter()
-        .chain(affected().map(|(host, member)| (member.key, known.address(host))))
-        .take(MAX_SHARED)
-        .collect();
+    let affected = open.hosts().filter(|(_, member)| member.is_affected);
+    let affected: Vec<_> =
+        affected.map(|(host, member)| (member.key, known.address(host))).take(MAX_SHARED).collect();
     let well = open.hosts().filter(|&(host, member)| {
         !member.is_affected
             && (!known.is_elastic(host) || known.clocks.symptom(host).is_none())
             && *known.clocks.condition(host) != HostCondition::Maintenance
     });
-    let well: Vec<_> = well
-        .map(|(_, member)| member.key)
-        .chain((is_mixed && !has_elastic).then_some(ELASTIC_HOSTS))
-        .take(MAX_SHARED - affected.len())
-        .collect();
+    let well: Vec<_> =
+        well.map(|(_, member)| member.key).take(MAX_SHARED - affected.len()).collect();
     let mut groups = open.incident.groups.clone();
     if open.has_several_groups() {
         groups.retain(|name| {
