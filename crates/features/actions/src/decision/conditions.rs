@@ -203,6 +203,16 @@ impl ActionRule {
         affected >= 2 * reported || (has_halved || has_all) && !self.follows_hosts()
     }
 
+    /// Returns whether the first relapse of an outage is news, after so many were `reported`. A
+    /// command would run `start` again, so a link that flaps would page twice.
+    pub(crate) fn reports_relapse(&self, reported: u32, incident: &Incident) -> bool {
+        !matches!(self.action, Action::Command(_))
+            && reported == 0
+            && incident.relapses() > 0
+            && incident.headline.kind.is_outage()
+            && 2 * incident.affected > incident.peak
+    }
+
     /// Returns whether a start must not follow the recovery of its incident. A failover may restart
     /// the hosts. A pager still gets its first message, and Alertmanager needs the repetitions.
     pub(crate) fn recovery_cancels_start(&self, orders: &TargetOrders) -> bool {

@@ -178,9 +178,10 @@ impl Notices {
                 }
                 Some(_) if orders.is_owed(&subject) => (affected > 0).then_some(false),
                 Some(ActionEvent { action: ActionPhase::Start, incident: Some(told), .. }) => {
+                    let has_relapsed = rule.reports_relapse(told.report.relapses, incident);
                     let told = told.report.affected;
-                    let steady = if affected > told { GROWN } else { SHRUNK };
-                    let differs = rule.needs_update(told, incident);
+                    let steady = if affected > told || has_relapsed { GROWN } else { SHRUNK };
+                    let differs = has_relapsed || rule.needs_update(told, incident);
                     watch.differs = differs.then(|| watch.differs.unwrap_or(now));
                     watch
                         .differs
@@ -256,6 +257,7 @@ mod tests {
     use heartprobe_live::{incidents::IncidentBoard, testing::incident};
 
     use super::*;
+    use crate::{Action, Webhook};
 
     struct Trial {
         rule: ActionRule,
@@ -326,6 +328,34 @@ mod tests {
         ended.headline.ended = Some(1);
         trial.board.publish(Vec::new(), vec![ended.into()]);
         assert_eq!(trial.run(300), ["end 0"]);
+    }
+
+    #[test]
+    fn chat_hears_of_the_first_relapse_and_a_command_of_none() {
+        for (is_command, expected) in [(false, ["update 20", ""]), (true, ["", ""])] {
+            let mut trial = Trial::new();
+            if !is_command {
+                trial.rule.action = Action::Webhook(Webhook {
+                    urls: Vec::new(),
+                    client: heartprobe_http::HttpClient::default(),
+                    secrets: Vec::new(),
+                    headers: Vec::new(),
+                    body: None,
+                    format: Some(MessageFormat::Slack),
+                    timeout: Duration::ZERO,
+                });
+            }
+            trial.show(20);
+            trial.run(5);
+            let messages = [1, 2].map(|repeats| {
+                trial.show(0);
+                trial.run(60);
+                let relapsed = Incident { affected: 20, peak: 20, repeats, ..incident("a") };
+                trial.board.publish(vec![relapsed.into()], Vec::new());
+                trial.run(10).join(", ")
+            });
+            assert_eq!(messages, expected);
+        }
     }
 
     #[test]
