@@ -45,6 +45,8 @@ pub struct Explanation {
     pub opening: Opening,
     /// The dead services that are listed after that.
     pub dead_services: Vec<String>,
+    /// In the page of a service: the other dead services, each with its number of hosts.
+    pub further_services: Vec<(String, u32)>,
     /// Whether heartbeats of most hosts arrive with an invalid signature.
     pub wrong_key: bool,
     /// Whether its hosts answer pings, while no heartbeat of their agents arrives.
@@ -112,9 +114,10 @@ impl Explanation {
         use Opening::{Names, OverdueNames, RemovedNames};
         let is_named = matches!(self.opening, Names(_) | OverdueNames(_) | RemovedNames(..));
         let has_key = self.verdict().is_some_and(Cause::has_wrong_key);
+        let further = self.further(most);
         let join = |parts: [String; 2], wrong_key: &str| {
             let key = (self.wrong_key && !has_key).then(|| wrong_key.to_owned());
-            let parts = parts.into_iter().chain(key);
+            let parts = parts.into_iter().chain(further.clone()).chain(key);
             let parts: Vec<_> = parts.filter(|part| !part.is_empty()).collect();
             parts.join("; ")
         };
@@ -137,6 +140,18 @@ impl Explanation {
         };
         let lead = if is_named { "namely " } else { "" };
         (format!("{lead}{label}"), facts)
+    }
+
+    /// Returns a clause such as `sidecar (on 2 hosts) is also down`.
+    fn further(&self, most: usize) -> Option<String> {
+        // Nothing is known about the services of an agent that is not heard.
+        if self.further_services.is_empty() || self.no_heartbeats {
+            return None;
+        }
+        let services = self.further_services.iter();
+        let services = services.map(|(name, hosts)| format!("{name} (on {})", text::hosts(*hosts)));
+        let verb = if services.len() == 1 { "is" } else { "are" };
+        Some(format!("{} {verb} also down", text::names(services, most)))
     }
 
     const fn verdict(&self) -> Option<&Cause> {

@@ -58,6 +58,8 @@ pub enum Wait {
     Backoff,
     Shared,
     Allowance,
+    Relapse,
+    Spreading,
 }
 
 impl Wait {
@@ -78,6 +80,12 @@ impl Wait {
             ),
             Self::Allowance => {
                 "until then, the host has time to finish a restart or to become reachable again".to_owned()
+            }
+            Self::Relapse => {
+                "it failed again soon after an outage that has paged, so it pages only if it stays down (resolve_after)".to_owned()
+            }
+            Self::Spreading => {
+                "three racks nearby have paged, so further ones wait for each other (incident_backoff)".to_owned()
             }
             Self::Backoff => format!(
                 "group {group} has alerted three times recently, so its next alert waits longer (incident_backoff)"

@@ -47,6 +47,12 @@ impl Rule {
         matches!(self, Self::Half | Self::HalfUnanswered | Self::NoneUp)
     }
 
+    /// Returns whether its pages are for the hosts that failed together with one that is due.
+    #[doc(hidden)]
+    pub const fn is_at_deadline(self) -> bool {
+        matches!(self, Self::Deadline | Self::SharedCause)
+    }
+
     /// Returns its name in the API.
     pub const fn name(self) -> &'static str {
         match self {

@@ -18,12 +18,13 @@
 //! failure domain is due. Lone hosts and backoffs get theirs in `grouping/outages.rs`, and groups
 //! in `grouping/whole_groups.rs`. `grouping/placement.rs` replaces the scope beyond `max_open`.
 //!
-//! **A cover ends** in `life_cycle/release.rs`, for a host that has worked again.
+//! **A cover ends** in `Row::advance` in `values/row.rs`, which has all transitions of a fault that
+//! an incident has counted.
 //!
-//! **An alert ends** in `Ledger::publish` in `life_cycle/ledger.rs`, once it has no member.
-//! `refresh` in `life_cycle/recovery.rs` drops the members that `life_cycle/status.rs` or
-//! `life_cycle/group_alerts.rs` calls well, and `life_cycle/members.rs` those that move to another
-//! incident. `Ledger::hear_peers` ends the alerts that another monitor has ended.
+//! **An alert ends** in `Ledger::publish` in `life_cycle/ledger.rs`, once it has no row.
+//! `life_cycle/table.rs` drops the rows that have worked for long enough, and
+//! `life_cycle/members.rs` those that move to another incident. `Ledger::hear_peers` ends the alerts
+//! that another monitor has ended.
 //!
 //! A stage changes only its own state, and imports no later stage. What a later stage knows, such
 //! as the open incidents, comes back as an argument made of [`values`].
@@ -147,10 +148,13 @@ impl Tracker {
     ) -> impl Iterator<Item = (&Incident, Vec<probe_common::index::TargetIndex>)> {
         let open = self.stages.ledger.open.iter();
         open.map(|open| {
-            let hosts = open.hosts().filter(|(_, member)| {
-                !member.is_released || member.claim == values::Claim::Explains
+            let clocks = &self.stages.clocks;
+            let rows = open.rows.iter().filter_map(|(id, row)| Some((id.host()?, id, row)));
+            let rows = rows.filter(|&(host, id, row)| {
+                !row.state.is_released()
+                    || life_cycle::cover::explains(open.headline(), clocks, host, id, row)
             });
-            (&*open.incident, hosts.map(|(host, _)| host).collect())
+            (&*open.incident, rows.map(|(host, ..)| host).collect())
         })
     }
 

@@ -13,7 +13,10 @@ use heartprobe_verdicts::cause::Cause;
 use probe_common::index::TargetIndex;
 
 use super::Outage;
-use crate::{Domains, FleetView, HostCondition, IncidentKind, Measurement, Symptom};
+use crate::{
+    Domains, FleetView, HostCondition, IncidentKind, Measurement, ServiceFault, ServiceState,
+    Symptom,
+};
 
 /// An outage as the monitor sees it. Times are in ms since the Unix epoch.
 #[derive(Debug)]
@@ -216,6 +219,18 @@ impl FleetView for VirtualFleet {
             None if is_silent => HostCondition::Silent,
             None => HostCondition::Well,
         }
+    }
+
+    fn service_faults(&self, host: TargetIndex) -> Vec<ServiceFault> {
+        let symptoms = self.faults_of(host).map(|fault| &fault.symptom);
+        let of_services =
+            symptoms.filter(|symptom| symptom.kind.is_of_services() && symptom.since <= self.time);
+        let fault = |symptom: &Symptom| ServiceFault {
+            name: symptom.service.clone().unwrap_or_else(|| ServiceFault::PROBE.into()),
+            state: ServiceState::Dead,
+            since: Some(symptom.since),
+        };
+        of_services.map(fault).collect()
     }
 
     fn cause(&self, _: TargetIndex) -> Option<Cause> {

@@ -15,7 +15,7 @@ use self::{
 };
 use super::world::tracker;
 use crate::{
-    Headline, Incident, IncidentSettings, Role, SavedIncidents, Severity, SeverityRule, Step,
+    Headline, Incident, IncidentSettings, Role, Rule, SavedIncidents, Severity, SeverityRule, Step,
     Tracker,
     register::{Journal, Register},
 };
@@ -36,14 +36,24 @@ struct History {
     checker: Checker,
     /// Changes each page on its way to the pager, to test the checker.
     garble: fn(&mut Page),
+    length: u64,
+    /// By second, the fraction of all hosts that dies then.
+    mass_deaths: BTreeMap<u64, f64>,
+    /// The rule and the counts of each page: its hosts, and those of its scope.
+    pages: Vec<(Rule, u32, u32)>,
 }
 
 impl History {
     fn new(seed: u64) -> Self {
+        Self::with_hosts(seed, None)
+    }
+
+    /// Without a `count`, the fleet has up to 500 hosts.
+    fn with_hosts(seed: u64, count: Option<usize>) -> Self {
         let mut random = SmallRng::seed_from_u64(seed);
         let has_owners = random.random_bool(0.25);
         Self {
-            fleet: RandomFleet::new(&mut random, has_owners),
+            fleet: RandomFleet::new(&mut random, has_owners, count),
             settings: IncidentSettings {
                 topology: vec!["site".into(), "rack".into()],
                 resolve_after: Duration::from_secs(*[0, 60, 300, 300].choose(&mut random).unwrap()),
@@ -64,14 +74,17 @@ impl History {
             firing: BTreeMap::new(),
             checker: Checker::default(),
             garble: |_| {},
+            length: LENGTH,
+            mass_deaths: BTreeMap::new(),
+            pages: Vec::new(),
             random,
         }
     }
 
-    fn play(mut self) -> Result<(), String> {
+    fn play(&mut self) -> Result<(), String> {
         let rate = *[0.005, 0.02, 0.02, 0.1].choose(&mut self.random).unwrap();
         self.fleet.reload();
-        while self.fleet.now < LENGTH {
+        while self.fleet.now < self.length {
             self.fleet.tick();
             self.step();
             self.checker.resolve_after = self.settings.resolve_after.as_secs();
@@ -80,7 +93,9 @@ impl History {
             self.checker
                 .check(now, hosts, &self.firing)
                 .map_err(|fault| format!("{fault} at {now}"))?;
-            if self.random.random_bool(rate) {
+            if let Some(&fraction) = self.mass_deaths.get(&now) {
+                self.fleet.kill_fraction(&mut self.random, fraction);
+            } else if self.random.random_bool(rate) {
                 self.fleet.disturb(&mut self.random);
             } else if now > 20 && self.random.random_bool(0.002) {
                 self.disturb_monitors();
@@ -146,7 +161,9 @@ impl History {
                 peers: &peers,
             });
             for opened in &changes.opened {
-                super::release::assert_words_give_the_facts(&opened.headline);
+                let headline = &opened.headline;
+                super::release::assert_words_give_the_facts(headline);
+                self.pages.push((headline.rule, headline.count, headline.total));
             }
             for incident in changes.opened.iter().chain(&changes.ended) {
                 let Headline { id, rule, ended, .. } = &incident.headline;
@@ -167,6 +184,7 @@ impl History {
         let mut page = Page {
             time: self.fleet.now,
             kind: incident.headline.kind.name(),
+            rule: incident.headline.rule.name(),
             is_critical: incident.headline.severity == Severity::Critical,
             owner: incident.headline.labels.get("team").cloned(),
             scope: incident.headline.scope_text(),
@@ -192,6 +210,21 @@ fn contract_holds_in_arbitrary_histories() {
         .filter_map(|seed| Some(format!("seed {seed}: {}", History::new(seed).play().err()?)));
     let faults: Vec<_> = faults.collect();
     assert!(faults.is_empty(), "{}", faults.join("\n"));
+}
+
+#[test]
+fn contract_holds_with_the_rules_for_100_and_1000_hosts() {
+    let mut pages = Vec::new();
+    for seed in 0..3 {
+        let mut history = History::with_hosts(seed, Some(5_000));
+        history.length = 400;
+        history.mass_deaths = [(30, 0.13), (150, 0.4)].into();
+        assert_eq!(history.play(), Ok(()), "seed {seed}");
+        pages.extend(history.pages);
+    }
+    pages.retain(|&(rule, count, total)| rule == Rule::Half && count >= 100 && 2 * count < total);
+    assert!(pages.iter().any(|&(_, count, _)| count < 1_000), "{pages:?}");
+    assert!(pages.iter().any(|&(_, count, _)| count >= 1_000), "{pages:?}");
 }
 
 #[test]

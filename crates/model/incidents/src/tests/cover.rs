@@ -59,6 +59,70 @@ fn relapse_needs_more_than_half_of_the_peak() {
 }
 
 #[test]
+fn relapse_pages_only_if_it_lasts_for_resolve_after() {
+    for hosts in [7..8, rack(3), site(0)] {
+        for (length, pages) in [(280, 1), (330, 2)] {
+            let mut trial = Trial::new(&fleet(3_000, true));
+            trial.fail(hosts.clone(), None, MINUTE, Some(30));
+            trial.fail(hosts.clone(), None, 5 * MINUTE, Some(length));
+            let opened = &trial.run_until(DAY).opened;
+            assert_eq!(opened.len(), pages, "{hosts:?} for {length} s");
+            for (time, page) in &opened[1..] {
+                assert!((600..625).contains(time), "{time}");
+                assert_eq!(page.affected as usize, hosts.len());
+            }
+        }
+    }
+}
+
+#[test]
+fn relapsed_host_is_shown_as_waiting_and_keeps_its_deadline_across_a_restart() {
+    let fleet = fleet(400, false);
+    let key = fleet.key_of(fleet.targets[7].as_ref().unwrap());
+    let mut world = World::new(fleet, 1);
+    world.kill([7]);
+    world.run(MINUTE);
+    world.heal([7]);
+    world.run(4 * MINUTE);
+    world.kill([7]);
+    world.run(2 * MINUTE);
+    world.restart(0, true);
+    world.run(3 * MINUTE);
+    assert_eq!(world.monitors[0].tracker.paging().get(key).unwrap().state, PagingState::Waiting);
+    world.run(20);
+    assert_eq!(world.paged(), ["target=all/7"; 2]);
+    assert_eq!(world.open().len(), 1);
+}
+
+#[test]
+fn hosts_that_have_never_come_back_make_no_relapse() {
+    let mut trial = Trial::new(&fleet(3_000, false));
+    trial.fail(rack(0), None, MINUTE, Some(MINUTE));
+    trial.fail(site(0).skip(20), None, MINUTE, Some(120 * MINUTE));
+    trial.kill([7], 4 * MINUTE);
+    let [_, (time, page)] = &trial.run_until(DAY).opened[..] else { panic!("{:?}", trial.pages()) };
+    assert_eq!((time / MINUTE, page.headline.scope_text()), (4, "target=all/7".to_owned()));
+}
+
+#[test]
+fn rack_that_dies_behind_a_flapping_link_pages_while_the_link_flaps() {
+    for cut in 0..2 {
+        let mut trial = Trial::new(&fleet(3_000, false));
+        for round in 0..30 {
+            trial.fail(site(0), None, MINUTE + 240 * round, Some(30));
+        }
+        let death = MINUTE + 240 * cut + 5;
+        trial.kill(rack(3), death);
+        let [_, (time, page)] = &trial.run_until(DAY).opened[..] else {
+            panic!("{:?}", trial.pages());
+        };
+        assert_eq!((page.headline.scope_text(), page.affected), ("rack=3".to_owned(), 20));
+        assert!(*time < death + 6 * MINUTE, "{time}");
+        assert_eq!(trial.ended[0].repeats, 29);
+    }
+}
+
+#[test]
 fn single_host_relapses_only_with_its_symptom() {
     for (service, pages) in [(None, 1), (Some("postgres"), 2)] {
         let mut trial = Trial::new(&fleet(400, false));

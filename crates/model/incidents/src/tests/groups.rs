@@ -346,26 +346,6 @@ fn groups_of_a_dead_site_are_not_examined_again() {
 }
 
 #[test]
-fn older_peers_get_an_unlisted_member_while_elastic_hosts_are_down() {
-    let mut world = World::new(elastic(1), 1);
-    let unlisted = |world: &mut World| {
-        world.run(30);
-        let (_, members) = world.monitors[0].tracker.share().members.pop_first().unwrap();
-        members
-            .affected
-            .iter()
-            .filter(|member| world.hosts.fleet.find_key(member.0).is_none())
-            .count()
-    };
-    world.kill(0..100);
-    assert_eq!(unlisted(&mut world), 1);
-    world.heal(30..100);
-    assert_eq!(unlisted(&mut world), 1);
-    world.heal(0..30);
-    assert_eq!(unlisted(&mut world), 0);
-}
-
-#[test]
 fn group_that_only_restarts_a_host_is_not_taken_along() {
     let mut trial = Trial::new(&changed(&in_groups(4, 2, Some(2)), |fleet| {
         fleet.groups[1].min_up.as_mut().unwrap().after = Duration::from_mins(1);

@@ -286,7 +286,7 @@ fn service_that_has_worked_again_pages_as_if_it_had_never_failed() {
 }
 
 #[test]
-fn relapse_whose_verdicts_are_seconds_apart_does_not_page() {
+fn relapse_whose_verdicts_are_seconds_apart_pages_once_it_has_lasted() {
     let mut hosts = TrackedHosts::new(4, WEB);
     hosts.fail(0..4, "app");
     hosts.run(30);
@@ -295,8 +295,63 @@ fn relapse_whose_verdicts_are_seconds_apart_does_not_page() {
     hosts.fail(0..2, "app");
     hosts.run(6);
     hosts.fail(2..4, "app");
-    hosts.run(400);
+    hosts.run(290);
     assert_eq!(rules(&hosts.pages), [Rule::Half]);
+    hosts.run(10);
+    assert_eq!(rules(&hosts.pages), [Rule::Half; 2]);
+    assert!(hosts.pages[1].2.contains("app down on 4 of 4 hosts"), "{:?}", hosts.pages);
+}
+
+#[test]
+fn page_of_a_service_takes_along_the_other_services_of_its_hosts() {
+    // A whole group is an emergency, and six hosts of a rack wait for their deadline.
+    for (count, scope) in [(6, 6), (200, 20)] {
+        let mut hosts = TrackedHosts::new(count, |_| ("web", &["app", "db", "sidecar"]));
+        hosts.fail(0..6, "app");
+        hosts.fail(0..2, "sidecar");
+        hosts.run(900);
+        let [(_, _, summary)] = &hosts.pages[..] else { panic!("{:?}", hosts.pages) };
+        assert!(summary.contains(&format!("app down on 6 of {scope} hosts")), "{summary}");
+        assert!(summary.contains("sidecar (on 2 hosts) is also down"), "{summary}");
+    }
+}
+
+#[test]
+fn service_that_was_taken_along_keeps_the_page_open() {
+    let mut hosts = TrackedHosts::new(6, |_| ("web", &["app", "db", "sidecar"]));
+    hosts.fail(0..6, "app");
+    hosts.fail(0..2, "sidecar");
+    hosts.run(60);
+    hosts.set(0..6, "app", None);
+    hosts.run(900);
+    assert_eq!(rules(&hosts.pages), [Rule::Half, Rule::StillDown]);
+    assert!(hosts.pages[1].2.contains("sidecar down on 2 of 6 hosts"), "{:?}", hosts.pages);
+}
+
+#[test]
+fn service_that_recovered_in_a_zombie_and_dies_for_good_pages_again() {
+    let mut hosts = TrackedHosts::new(6, |_| ("web", &["app", "db", "sidecar"]));
+    hosts.fail([0], "app");
+    hosts.fail([0], "sidecar");
+    hosts.run(200);
+    hosts.set([0], "app", None);
+    hosts.run(60);
+    hosts.begin();
+    hosts.fail([0], "app");
+    hosts.run(900);
+    let [(300..315, _, summary)] = &hosts.pages[..] else { panic!("{:?}", hosts.pages) };
+    assert!(summary.starts_with("app on 0: down"), "{summary}");
+}
+
+#[test]
+fn announced_restarts_excuse_no_group_in_which_nothing_serves() {
+    let restarting = Some(ServiceState::Restarting(Duration::from_mins(5)));
+    for (count, pages) in [(5, 0), (6, 1)] {
+        let mut hosts = TrackedHosts::new(6, WEB);
+        hosts.set(0..count, "app", restarting);
+        hosts.run(30);
+        assert_eq!(hosts.pages.len(), pages, "{:?}", hosts.pages);
+    }
 }
 
 #[test]

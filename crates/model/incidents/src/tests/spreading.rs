@@ -12,7 +12,7 @@ use super::{
     routine::{changed, with_incident_after},
     world::World,
 };
-use crate::{IncidentSettings, Severity, SeverityRule};
+use crate::IncidentSettings;
 
 fn set_class(fleet: &mut Fleet, hosts: impl IntoIterator<Item = u32>, class: Class) {
     let index = ClassIndex(fleet.classes.len() as u16);
@@ -84,29 +84,17 @@ fn late_switches_of_the_third_rack_page_at_once() {
 }
 
 #[test]
-fn third_page_starts_the_backoff_of_a_switch_without_a_verdict() {
-    let racks = [(1, 0), (2, 50), (20, 100)];
-    // Switches that only warn do not delay the page for a critical one.
-    for (severity, page) in [
-        (Severity::Critical, "27 backoff target=switches/140"),
-        (Severity::Warning, "22 deadline target=switches/140"),
-    ] {
-        let rule = |(_, number): (u64, u32)| SeverityRule {
-            groups: vec!["switches".into()],
-            labels: [("rack".into(), number.to_string().into())].into(),
-            kinds: Vec::new(),
-            severity,
-        };
-        for phase in 0..5 {
-            let settings = IncidentSettings { severities: racks.map(rule).into(), ..settings() };
-            let mut trial = Trial::with(&with_switches(|_| ()), settings);
-            for (minute, number) in racks {
-                trial.kill(rack(number), minute * MINUTE + phase);
-            }
-            trial.kill([rack(7).start], 22 * MINUTE);
-            assert_eq!(pages(&mut trial)[3..], [page]);
-        }
+fn pages_for_racks_start_no_backoff() {
+    let mut trial = Trial::with(&with_switches(|_| ()), settings());
+    for (minute, number) in [(1, 0), (2, 50), (20, 100)] {
+        trial.kill(rack(number), minute * MINUTE);
     }
+    trial.kill([rack(7).start], 22 * MINUTE);
+    trial.kill([rack(9).start + 1], 23 * MINUTE);
+    assert_eq!(
+        pages(&mut trial)[3..],
+        ["22 deadline target=switches/140", "23 deadline target=all/181"]
+    );
 }
 
 #[test]

@@ -7,19 +7,18 @@ pub mod host;
 mod host_map;
 pub mod known;
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use heartprobe_verdicts::host::AGENT;
 use probe_common::index::TargetIndex;
 
 use self::{host::HostState, host_map::HostMap};
 use super::{
     inventory::{FirstVerdicts, Inventory, Listing, Returns},
     thresholds::MEMORY,
-    values::{
-        Clock, History, MemberId, OpenIncident, Past, ServiceClocks, Step, Topic, class_of, sort,
-    },
+    values::{Clock, FaultId, History, Past, ServiceClocks, Step, Topic, class_of, sort},
 };
-use crate::{HostCondition, IncidentKind, Symptom};
+use crate::{HostCondition, IncidentKind, ServiceFault, Symptom};
 
 /// What has happened to hosts since the last step.
 pub struct Readings {
@@ -34,6 +33,10 @@ pub struct Clocks {
     all: HostMap<Box<HostState>>,
     /// The hosts with the symptom `disputed`.
     pub disputed: BTreeSet<TargetIndex>,
+    /// The hosts that have announced a restart, of their own or of a service.
+    pub restarting: BTreeSet<TargetIndex>,
+    /// The hosts whose announcement has lapsed since the last reading.
+    lapsed: Vec<TargetIndex>,
     next_sweep: Clock,
 }
 
@@ -52,6 +55,7 @@ impl Clocks {
             self.all.get_or_insert_with(host, new);
             changed.push(host);
         }
+        changed.append(&mut self.lapsed);
         let mut up = judged.up.clone();
         let mut candidates =
             step.view.changed().unwrap_or_else(|| [self.all.hosts(), step.view.unwell()].concat());
@@ -88,10 +92,29 @@ impl Clocks {
         hosts.filter_map(|(host, state)| (state.condition == HostCondition::Silent).then_some(host))
     }
 
-    /// Returns the dead services of a host that no page has named.
-    pub fn unannounced_services(&self, host: TargetIndex) -> impl Iterator<Item = &str> {
-        let has_symptom = self.symptom(host).is_some_and(|symptom| symptom.kind.is_of_services());
-        self.get(host).filter(|_| has_symptom).into_iter().flat_map(|state| state.services.owed())
+    /// Returns the dead services of a host that answers, unless an incident covers them.
+    pub fn owed_services(&self, host: TargetIndex) -> impl Iterator<Item = &Arc<str>> {
+        let state = self.get(host).filter(|state| state.has_symptom_of_services());
+        state.into_iter().flat_map(|state| state.services.owed())
+    }
+
+    pub fn owes(&self, host: TargetIndex, service: &str) -> bool {
+        self.owed_services(host).any(|owed| **owed == *service)
+    }
+
+    /// Returns whether a zombie belongs to the outage of one of its services. The failure of its
+    /// probe or of its agent may be the cause of the others, and so comes first.
+    pub fn is_zombie_of(&self, host: TargetIndex, topic: &Topic) -> bool {
+        let hides = |name| topic.service.as_deref() != Some(name) && self.owes(host, name);
+        topic.kind == IncidentKind::Service
+            && topic.service.as_ref().is_some_and(|name| self.owes(host, name))
+            && !hides(AGENT)
+            && !hides(ServiceFault::PROBE)
+    }
+
+    /// Returns when the present outage of a host began; `None` if it has no verdict yet.
+    pub fn down_since(&self, host: TargetIndex) -> Option<Clock> {
+        self.get(host)?.down_since()
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (TargetIndex, &HostState)> {
@@ -176,14 +199,13 @@ impl Clocks {
         }
         state.condition = condition;
         state.update(step, host, class, clock);
+        let is_restarting = state.restarting_since().is_some() || state.services.are_restarting();
         if state.is_over(clock, step.settings.resolve_after) {
             self.all.remove(host);
         }
-        if self.symptom(host).is_some_and(|symptom| symptom.kind == IncidentKind::Disputed) {
-            self.disputed.insert(host);
-        } else {
-            self.disputed.remove(&host);
-        }
+        let kind = self.symptom(host).map(|symptom| symptom.kind);
+        set_member(&mut self.disputed, host, kind == Some(IncidentKind::Disputed));
+        set_member(&mut self.restarting, host, is_restarting);
         true
     }
 
@@ -195,66 +217,38 @@ impl Clocks {
         }
     }
 
-    /// Starts the clocks of the `released` members of an outage at zero. The page has accounted for
-    /// their downtime so far.
-    pub fn reset(&mut self, open: &OpenIncident, released: &[MemberId]) {
-        let kind = open.headline().kind;
-        if !kind.is_outage() {
+    /// Starts the clock of a fault at zero, because a page of this kind has accounted for it.
+    pub fn reset(&mut self, kind: IncidentKind, id: &FaultId) {
+        let Some(state) = id.host().and_then(|host| self.all.get_mut(host)) else {
             return;
+        };
+        let History { downtime, silence, .. } = &mut state.history;
+        if kind.is_silence() {
+            silence.limit_earlier(Duration::ZERO);
         }
-        for subject in released {
-            if let MemberId::Host(host) = *subject
-                && let Some(member) = open.member(host)
-                && let Some(state) = self.all.get_mut(host)
-            {
-                let History { downtime, silence, .. } = &mut state.history;
-                if kind.is_silence() {
-                    silence.limit_earlier(Duration::ZERO);
-                }
-                let of_services = state.services.reset(open.services_of(member));
-                downtime.limit_earlier(silence.earlier() + of_services);
-            }
+        let of_services = state.services.reset(id.service());
+        downtime.limit_earlier(silence.earlier() + of_services);
+    }
+
+    pub fn services_mut(&mut self, host: TargetIndex) -> Option<&mut ServiceClocks> {
+        Some(&mut self.all.get_mut(host)?.services)
+    }
+
+    /// Ends the allowance of an announced restart: that of a service, or else that of the host.
+    pub fn end_allowance(&mut self, host: TargetIndex, service: Option<&str>) {
+        if let Some(state) = self.all.get_mut(host) {
+            state.end_allowance(service);
+            self.lapsed.push(host);
         }
     }
 
-    /// Notes which services of these hosts the `open` incidents have named.
-    pub fn note_pages(&mut self, open: &[OpenIncident], hosts: &[TargetIndex]) {
-        let mut with_services = Vec::new();
+    /// A monitor without history learns from another that hosts have never answered.
+    pub fn note_never_answered(&mut self, hosts: &[TargetIndex]) {
         for &host in hosts {
-            if let Some(state) = self.all.get_mut(host).filter(|state| !state.services.is_empty()) {
-                state.services.forget_pages();
-                with_services.push(host);
-            }
-        }
-        for open in open.iter().take_while(|_| !with_services.is_empty()) {
-            for (host, _) in open.among(&with_services) {
-                if let Some(state) = self.all.get_mut(host) {
-                    state.services.note_page(open, host);
-                }
-            }
-        }
-    }
-
-    /// Notes that an incident now counts these hosts. Returns those that it leaves with a dead
-    /// service without a page.
-    pub fn note_joined(&mut self, open: &OpenIncident, hosts: &[TargetIndex]) -> Vec<TargetIndex> {
-        let headline = open.headline();
-        let mut owed = Vec::new();
-        let is_ticket = headline.kind == IncidentKind::Down && headline.pattern.ticket().is_some();
-        for &host in hosts {
-            let Some(state) = self.all.get_mut(host) else {
-                continue;
-            };
-            // A monitor without history learns from another that hosts have never answered.
-            if is_ticket {
+            if let Some(state) = self.all.get_mut(host) {
                 state.history.past = Past::NeverAnswered;
             }
-            if !state.services.is_empty() {
-                state.services.note_page(open, host);
-                owed.extend(self.unannounced_services(host).next().map(|_| host));
-            }
         }
-        owed
     }
 
     /// Gives returning hosts the clocks with which they left.
@@ -263,10 +257,8 @@ impl Clocks {
             self.all.remove(host);
         }
         for (host, history, services) in &returns.inherited {
-            let state = HostState {
-                services: services.clone(),
-                ..HostState::new(HostCondition::Unknown, *history)
-            };
+            let mut state = HostState::new(HostCondition::Unknown, *history);
+            state.services = services.clone();
             self.all.insert(*host, state.into());
         }
     }
@@ -278,6 +270,17 @@ impl Clocks {
                 self.all.insert(next, state);
             }
         }
-        self.disputed = self.disputed.iter().copied().filter_map(follow).collect();
+        for hosts in [&mut self.disputed, &mut self.restarting] {
+            *hosts = hosts.iter().copied().filter_map(&follow).collect();
+        }
+        self.lapsed = self.lapsed.iter().copied().filter_map(follow).collect();
+    }
+}
+
+fn set_member(hosts: &mut BTreeSet<TargetIndex>, host: TargetIndex, is_member: bool) {
+    if is_member {
+        hosts.insert(host);
+    } else {
+        hosts.remove(&host);
     }
 }

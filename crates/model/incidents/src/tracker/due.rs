@@ -3,8 +3,9 @@
 //! [`Due`] keeps the hosts that are [`waiting`] for an incident, their [`deadlines`], the
 //! [`census`] of their [`standing`], and the clocks of the [`groups`]. The functions in [`rules`],
 //! [`emergencies`], [`shortages`] and [`unprobed`] read that as [`facts`], and return who is due.
-//! [`elastic`] says which hosts `min_up` excuses.
+//! [`elastic`] says which hosts `min_up` excuses, and [`announcements`] which restarts do not.
 
+pub mod announcements;
 pub mod census;
 pub mod deadlines;
 pub mod departures;
@@ -24,7 +25,7 @@ pub mod unprobed;
 pub mod waiting;
 mod zones;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use foldhash::HashMap;
 use probe_common::index::TargetIndex;
@@ -42,9 +43,9 @@ use self::{
 use super::{
     clocks::{host::HostState, known::KnownHosts},
     inventory::change::FleetChange,
-    values::{Claim, Clock, Decision, OpenIncident, Role, Step, Times, Topic, group_of},
+    values::{Clock, Cover, Decision, OpenIncident, Role, Step, Times, Topic, group_of},
 };
-use crate::{Headline, HostCondition, IncidentScope, Pattern, Rule};
+use crate::{Headline, IncidentScope, Pattern, Rule};
 
 #[derive(Debug, Default)]
 pub struct Due {
@@ -109,17 +110,17 @@ impl Due {
         }
     }
 
-    /// Updates which of these hosts wait for an incident, by the `claims` of the open ones.
+    /// Updates which of these hosts wait for an incident, by what the open ones cover.
     pub fn update(
         &mut self,
         step: &Step<'_>,
         known: KnownHosts<'_>,
         hosts: &[TargetIndex],
-        claims: &HashMap<TargetIndex, (Claim, Pattern)>,
+        covers: &HashMap<TargetIndex, Cover>,
         clock: Clock,
     ) {
         for &host in hosts {
-            self.update_host(known, host, claims.get(&host).copied(), clock);
+            self.update_host(known, host, covers.get(&host).copied(), clock);
         }
         self.groups.count(known, &self.census, step, clock);
         self.changed.get_or_insert((clock, clock)).1 = clock;
@@ -139,25 +140,22 @@ impl Due {
         &mut self,
         known: KnownHosts<'_>,
         host: TargetIndex,
-        claim: Option<(Claim, Pattern)>,
+        cover: Option<Cover>,
         clock: Clock,
     ) {
         let fleet = known.fleet;
         let state = known.clocks.get(host);
-        let claim = claim.filter(|claim| {
-            claim.0 != Claim::Explains || known.clocks.unannounced_services(host).next().is_none()
-        });
         let is_elastic = known.is_elastic(host);
         let topic = state.and_then(HostState::topic);
         let is_heeded = topic
             .as_ref()
             .is_some_and(|topic| !is_elastic || elastic::heeds(fleet, host, topic.kind));
-        let is_explained = matches!(claim, Some((Claim::Explains, _)));
+        let is_explained = matches!(cover, Some(Cover::Explained(_)));
         match topic.zip(state).filter(|_| !is_explained && is_heeded) {
             Some((topic, state)) => self.waiting.note(host, topic, state, clock),
             None => self.waiting.remove(fleet, host, clock),
         }
-        if let Some((candidate, _)) = self.waiting.hosts.get_mut(&host).zip(claim) {
+        if let Some((candidate, _)) = self.waiting.hosts.get_mut(&host).zip(cover) {
             candidate.need = Need::StillDown;
         }
         if let Some(candidate) = self.waiting.hosts.get_mut(&host).filter(|_| is_elastic) {
@@ -174,7 +172,7 @@ impl Due {
         }
 
         let before = self.census.standing(host);
-        self.count(known, host, Occasion::Changed(claim.map(|claim| claim.1)), clock);
+        self.count(known, host, Occasion::Changed(cover), clock);
         let standing = match self.census.entry(host) {
             // The page of a service says nothing about what else has happened to its host.
             entry if entry.is_by_service && entry.standing == Standing::Announced => {
@@ -253,7 +251,7 @@ impl Due {
         self.advance(known, &gathered, Phase::Gathered, times.now);
         if self.census.services().is_none()
             && !known.fleet.services.is_empty()
-            && self.waiting.has_outage()
+            && (self.waiting.has_outage() || !known.clocks.restarting.is_empty())
         {
             self.census.count_services(known);
         }
@@ -272,6 +270,13 @@ impl Due {
     ) -> Vec<Decision> {
         self.advance(known, searched, Phase::Searched, now);
         deadlines::await_shared(&mut self.waiting, &self.deadlines, known, topic, found, now)
+    }
+
+    /// Notes the hosts whose zones fall after three others have paged.
+    pub fn note_spreading(&mut self, hosts: &[TargetIndex]) {
+        for host in hosts {
+            self.waiting.hosts.entry(*host).and_modify(|candidate| candidate.is_spreading = true);
+        }
     }
 
     fn advance(&mut self, known: KnownHosts<'_>, hosts: &[TargetIndex], phase: Phase, now: Clock) {
@@ -298,7 +303,7 @@ impl Due {
             Phase::Searched if candidate.shared.is_some() => {
                 deadlines::shared_deadline(known, host)
             }
-            Phase::Searched => Some(self.deadlines.deadline(known, host)?.0),
+            Phase::Searched => Some(self.deadlines.deadline(known, &self.waiting, host)?.0),
         });
         let scope_timers = [
             self.zones.next_timer(times.now),
@@ -325,7 +330,8 @@ impl Due {
         }
     }
 
-    /// Counts a page towards the backoff of its groups, and towards a spreading outage.
+    /// Counts a page at a deadline towards the backoff of its groups, and an emergency towards a
+    /// spreading outage.
     pub fn note_page(
         &mut self,
         known: KnownHosts<'_>,
@@ -338,30 +344,17 @@ impl Due {
             return;
         }
         let audience = known.audience_of(headline);
-        let mut has_silent: BTreeMap<_, bool> = BTreeMap::new();
-        for &host in hosts {
-            let found = has_silent.entry(group_of(known.fleet, host)).or_default();
-            *found = *found
-                || *known.clocks.condition(host) == HostCondition::Silent
-                    && !known.clocks.history(host).is_new()
-                    && known.audience(host) == audience;
-        }
-        for (group, has_silent) in has_silent {
-            // Otherwise, a backoff that this page starts would be over before the verdict.
-            if has_silent {
-                self.deadlines.note_death((group, &audience), opened, opened);
+        if headline.rule.is_at_deadline() || headline.rule == Rule::Backoff {
+            let groups: BTreeSet<_> =
+                hosts.iter().map(|&host| group_of(known.fleet, host)).collect();
+            for group in groups {
+                self.deadlines.note_page((group, &audience), opened);
             }
-            self.deadlines.note_page((group, &audience), opened);
         }
         if headline.rule == Rule::Half {
-            let first = hosts.first().and_then(|&host| open.member(host));
-            let service = first.and_then(|member| open.services_of(member).first());
-            self.zones.note_emergency(
-                &self.census,
-                (hosts, service.map(String::as_str)),
-                &audience,
-                opened,
-            );
+            let of_first = || open.services_of(*hosts.first()?).next();
+            let service = headline.service.as_deref().or_else(of_first);
+            self.zones.note_emergency(&self.census, (hosts, service), &audience, opened);
         }
     }
 

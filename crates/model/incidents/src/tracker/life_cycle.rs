@@ -1,14 +1,15 @@
 //! Stage 5: what opens, continues and ends?
 //!
-//! The [`ledger`] keeps the open incidents, and [`members`] moves hosts into them. [`review`] asks
-//! for the [`status`] of each member, [`release`] ends the cover of those that have worked again,
-//! and [`recovery`] drops those that have been well for long enough. The ledger ends the incidents
-//! without members last, so a host that stays down has its next incident before its previous one
-//! ends.
+//! The [`ledger`] keeps the open incidents, and [`members`] gives them their rows. [`review`] takes
+//! the [`readings`] of hosts, and [`group_alerts`], [`findings`] and [`paths`] take those of their
+//! subjects. [`table`] applies them all in the same way, and [`cover`] tells the earlier stages
+//! which faults have a page.
 //!
-//! [`findings`] and [`paths`] are not about hosts, and pass only through this stage.
+//! The ledger ends the incidents without rows last, so a host that stays down has its next incident
+//! before its previous one ends.
 
 pub mod checks;
+pub mod cover;
 pub mod dating;
 pub mod figures;
 pub mod findings;
@@ -17,9 +18,8 @@ pub mod ledger;
 pub mod members;
 mod monitors;
 pub mod paths;
-mod recovery;
-mod release;
+mod readings;
 pub mod remainder;
 pub mod review;
 pub mod sharing;
-mod status;
+mod table;

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use self::hosts::SavedHosts;
-use super::values::{Clock, Member, MemberId, OpenIncident};
+use super::values::{Check, Clock, FaultId, OpenIncident, Reading, Row, State, Subject};
 use crate::{Incident, register::Register};
 
 /// The open incidents, for the next run.
@@ -34,7 +34,8 @@ pub struct SavedIncidents {
     mesh: Vec<Incident>,
 }
 
-/// An incident with the keys of its members.
+/// An incident with the keys of its members. The rows of the `affected` ones are `Told`, and the
+/// others are `Recovered`, except for those in `states`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct SavedIncident {
     incident: Incident,
@@ -44,9 +45,94 @@ struct SavedIncident {
     well_since: BTreeMap<u64, Clock>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     services: BTreeMap<u64, Vec<String>>,
+    /// Each with the key and the service of its row.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    states: Vec<(u64, Option<String>, State)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    returned: Option<Clock>,
     /// The groups of a page for several, which releases up to 0.10.0 take out of the incident.
     #[serde(default, skip_serializing)]
     groups: BTreeSet<String>,
+}
+
+impl SavedIncident {
+    fn of(incident: Incident) -> Self {
+        Self {
+            incident,
+            affected: Vec::new(),
+            recovering: Vec::new(),
+            well_since: BTreeMap::new(),
+            services: BTreeMap::new(),
+            states: Vec::new(),
+            returned: None,
+            groups: BTreeSet::new(),
+        }
+    }
+
+    fn new(open: &OpenIncident) -> Self {
+        let mut saved =
+            Self { returned: open.returned, ..Self::of(Incident::clone(&open.incident)) };
+        let headline = open.headline();
+        let mut rows = open.rows.iter().peekable();
+        for member in open.members() {
+            let key = member.key;
+            let mut services = Vec::new();
+            while let Some((id, row)) = rows.next_if(|(id, _)| id.subject == member.subject) {
+                let service = id.service().map(ToString::to_string);
+                services.extend(service.clone());
+                let is_implied = match row.state {
+                    State::Told => member.is_affected,
+                    State::Recovered { .. } if row.is_hidden() => !member.is_affected,
+                    State::Recovered { since } if !member.is_affected => {
+                        *saved.well_since.entry(key).or_insert(since) == since
+                    }
+                    _ => false,
+                };
+                if !is_implied {
+                    saved.states.push((key, service, row.state));
+                }
+            }
+            if !services.is_empty() && services != headline.service.as_slice() {
+                saved.services.insert(key, services);
+            }
+            if member.is_affected {
+                saved.affected.push(key);
+            } else {
+                saved.recovering.push(key);
+            }
+        }
+        saved
+    }
+
+    fn restore(mut self) -> OpenIncident {
+        self.incident.groups.append(&mut self.groups);
+        let headline = &self.incident.headline;
+        let affected = self.affected.iter().map(|&key| Row::new(key));
+        let recovering = self.recovering.iter().map(|&key| {
+            let since = self.well_since.get(&key).copied();
+            // Without a time, the recovery counts from the next reading that shows it.
+            let reading = Some(if since.is_some() { Reading::Works } else { Reading::Hidden });
+            Row { key, state: State::Recovered { since: since.unwrap_or_default() }, reading }
+        });
+        let mut rows = BTreeMap::new();
+        for row in affected.chain(recovering) {
+            let subject = Subject::Key(row.key);
+            let services =
+                self.services.get(&row.key).map_or(headline.service.as_slice(), Vec::as_slice);
+            for name in services {
+                rows.insert(FaultId { subject, check: Check::Service(name.as_str().into()) }, row);
+            }
+            if services.is_empty() || !headline.kind.is_of_services() {
+                rows.insert(FaultId::of(subject), row);
+            }
+        }
+        for (key, service, state) in self.states {
+            let check = service.map_or(Check::Symptom, |name| Check::Service(name.into()));
+            let id = FaultId { subject: Subject::Key(key), check };
+            rows.insert(id, Row { state, ..Row::new(key) });
+        }
+        OpenIncident { returned: self.returned, ..OpenIncident::restore(self.incident, rows) }
+    }
 }
 
 impl SavedIncidents {
@@ -58,28 +144,8 @@ impl SavedIncidents {
         hosts: SavedHosts,
         clock: Option<(Clock, u64)>,
     ) -> Self {
-        let save = |open: &OpenIncident| {
-            let keys = |is_affected: bool| {
-                let members = open.members.values();
-                members
-                    .filter(|member| member.is_affected == is_affected)
-                    .map(|member| member.key)
-                    .collect()
-            };
-            SavedIncident {
-                incident: Incident::clone(&open.incident),
-                groups: BTreeSet::new(),
-                affected: keys(true),
-                recovering: keys(false),
-                services: open.services.clone(),
-                well_since: open
-                    .members
-                    .values()
-                    .filter_map(|member| Some((member.key, member.well_since?)))
-                    .collect(),
-            }
-        };
-        Self { open: open.iter().map(save).collect(), hosts: Some(hosts), clock, ..Self::default() }
+        let open = open.iter().map(SavedIncident::new).collect();
+        Self { open, hosts: Some(hosts), clock, ..Self::default() }
     }
 
     /// Adds the stored register, unless a release that does not update it has run since.
@@ -96,21 +162,7 @@ impl SavedIncidents {
         let known = all.filter(|saved| saved.incident.headline.is_known());
         let open = known.map(|mut saved| {
             let is_adopted = saved.replace_finding(self.hosts.as_ref());
-            saved.incident.groups.append(&mut saved.groups);
-            let well_since = &saved.well_since;
-            let members = |keys: Vec<u64>, is_affected| {
-                let member = move |key| Member {
-                    well_since: well_since.get(&key).copied(),
-                    ..Member::new(key, is_affected)
-                };
-                keys.into_iter().map(move |key| (MemberId::Key(key), member(key)))
-            };
-            let members = members(saved.affected, true).chain(members(saved.recovering, false));
-            OpenIncident {
-                is_adopted,
-                services: saved.services,
-                ..OpenIncident::restore(saved.incident, members.collect())
-            }
+            OpenIncident { is_adopted, ..saved.restore() }
         });
         let open = open.collect();
         let hosts = self.hosts.unwrap_or_else(|| SavedHosts::of_unanswered(&self.unanswered));

@@ -5,7 +5,7 @@ use probe_common::index::TargetIndex;
 
 use super::{
     clocks::{Clocks, known::KnownHosts},
-    due::{Due, departures, emergencies, facts::Facts, rules, shortages, unprobed},
+    due::{Due, announcements, departures, emergencies, facts::Facts, rules, shortages, unprobed},
     grouping::{
         Placement,
         adoption::Offers,
@@ -17,7 +17,7 @@ use super::{
     },
     inventory::Inventory,
     life_cycle::{
-        checks, dating, figures,
+        checks, cover, dating, figures,
         findings::{self, Findings},
         group_alerts,
         ledger::Ledger,
@@ -27,6 +27,7 @@ use super::{
     },
     values::{Changes, Clock, Decision, Role, Step, Times, Topic, has, sort},
 };
+use crate::IncidentKind;
 
 #[derive(Debug)]
 pub struct Stages {
@@ -81,10 +82,11 @@ impl Stages {
             review::incidents(step, &mut self.ledger, known, &self.due.groups, &readings);
         let mut touched = [&readings.changed[..], &reviewed.hosts, &orphans].concat();
         sort(&mut touched);
-        for (at, released) in &reviewed.released {
-            self.clocks.reset(&self.ledger.open[*at], released);
+        for (kind, released) in &reviewed.released {
+            for id in released {
+                self.clocks.reset(*kind, id);
+            }
         }
-        self.clocks.note_pages(&self.ledger.open, &touched);
 
         // 3. Due: the other failing hosts wait, unless a broken path explains them.
         let known = KnownHosts::new(&self.inventory, &self.clocks);
@@ -127,9 +129,9 @@ impl Stages {
     }
 
     fn update_due(&mut self, step: &Step<'_>, hosts: &[TargetIndex]) {
+        let covers = cover::update(&mut self.ledger.open, &mut self.clocks, hosts);
         let known = KnownHosts::new(&self.inventory, &self.clocks);
-        let claims = members::claims(&mut self.ledger, &self.clocks, hosts);
-        self.due.update(step, known, hosts, &claims, self.ledger.clock);
+        self.due.update(step, known, hosts, &covers, self.ledger.clock);
     }
 
     fn review_groups(&mut self, step: &Step<'_>) {
@@ -158,6 +160,8 @@ impl Stages {
             let due = self.due.note_search(known, topic, &searched, found, times.now);
             self.announce(step, |_| due);
             self.announce(step, |f| latecomers::late_parents(f, &searched));
+            let further = emergencies::in_further_zones(&self.facts(step), &searched);
+            self.due.note_spreading(&further);
         }
         self.announce(step, |f| tickets::unanswered_scopes(f, &rules::unanswered(f, &Topic::DOWN)));
         let (unwatched, next_unwatched) = unprobed::emergencies(&self.facts(step));
@@ -187,9 +191,10 @@ impl Stages {
         }
         self.announce_restarts(step);
         let next_growth = self.announce_growth(step, times.now);
+        let next_lapse = self.end_announcements(step, times.now);
 
         let known = KnownHosts::new(&self.inventory, &self.clocks);
-        self.due.end_round(step.role, known, times, &[next_unwatched, next_growth]);
+        self.due.end_round(step.role, known, times, &[next_unwatched, next_growth, next_lapse]);
     }
 
     pub fn known(&self) -> KnownHosts<'_> {
@@ -365,6 +370,15 @@ impl Stages {
         timers.into_iter().min()
     }
 
+    /// Ends the allowances that have lapsed. Returns when the rules must be applied for that.
+    fn end_announcements(&mut self, step: &Step<'_>, now: Clock) -> Option<Clock> {
+        let (lapsed, next) = announcements::lapsed(&self.facts(step));
+        for (host, service) in &lapsed {
+            self.clocks.end_allowance(*host, service.as_deref());
+        }
+        if lapsed.is_empty() { next } else { Some(now) }
+    }
+
     fn carry_out(&mut self, step: &Step<'_>, placement: Placement, decision: &Decision) {
         if let Placement::Join(at) = placement {
             return self.join(step, at, &decision.hosts);
@@ -378,12 +392,13 @@ impl Stages {
         let headline = self.ledger.open[at].headline();
         let clock = self.ledger.clock;
         let background = evidence::background(&self.facts(step), headline, decision);
+        self.ledger.open[at].opened = opened;
         self.join(step, at, &decision.hosts);
         let groups = decision.groups.iter().map(|group| (&*group.name, &group.recipient.labels));
         members::add_groups(&mut self.ledger, at, groups);
         let open = &mut self.ledger.open[at];
         let fleet = step.view.fleet();
-        members::complete(open, fleet, decision, background, opened, clock);
+        members::complete(open, fleet, decision, background, clock);
         figures::note_probes(step, open, &decision.hosts);
         figures::note_crash_loop(step, open, &decision.hosts);
         figures::name_worst(step, open, &decision.hosts);
@@ -396,12 +411,17 @@ impl Stages {
     /// Moves hosts into an incident, and tells the earlier stages.
     fn join(&mut self, step: &Step<'_>, at: usize, hosts: &[TargetIndex]) {
         let known = KnownHosts::new(&self.inventory, &self.clocks);
-        members::join(&mut self.ledger, at, known, &self.due.waiting, hosts);
+        members::join(&mut self.ledger, at, known, hosts);
         let open = &self.ledger.open[at];
-        let clock = self.ledger.clock;
-        let owed = self.clocks.note_joined(open, hosts);
+        let headline = open.headline();
+        if headline.kind == IncidentKind::Down && headline.pattern.ticket().is_some() {
+            self.clocks.note_never_answered(hosts);
+        }
+        cover::note_services(open, &mut self.clocks, hosts);
         let known = KnownHosts::new(&self.inventory, &self.clocks);
-        self.due.note_joined(known, open.headline(), hosts, clock);
+        self.due.note_joined(known, headline, hosts, self.ledger.clock);
+        let mut owed = hosts.to_vec();
+        owed.retain(|&host| self.clocks.owed_services(host).next().is_some());
         if !owed.is_empty() {
             self.update_due(step, &owed);
         }

@@ -4,6 +4,7 @@ mod decision;
 mod downtime;
 mod history;
 mod open;
+mod row;
 mod services;
 mod sites;
 mod step;
@@ -18,7 +19,8 @@ pub use self::{
     decision::{Audience, Decision, Recipient, RemovedHost, ShortGroup},
     downtime::Downtime,
     history::{History, Past},
-    open::{Claim, Member, MemberId, OpenIncident, REFERENCES, SEVERAL_GROUPS, Status, recent},
+    open::{Cover, OpenIncident, REFERENCES, SEVERAL_GROUPS, count_subjects, recent},
+    row::{Check, Debt, FaultId, Reading, Relapse, Review, Row, State, Subject},
     services::{ServiceClock, ServiceClocks},
     sites::{Site, Sites},
     step::{Changes, Clock, Role, START, Step, Times},

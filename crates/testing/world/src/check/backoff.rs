@@ -1,5 +1,5 @@
-//! Rule 2: three pages for a group within 30 minutes start its backoff, which ends when none of its
-//! hosts has died for ten minutes.
+//! Rule 2: three pages at a deadline within 30 minutes start the backoff of a group, which ends
+//! when none of its hosts has died for ten minutes.
 
 use super::{
     DETECTION, MINUTE,
@@ -24,6 +24,8 @@ pub fn hosts(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Set> {
         let pages = alerts
             .iter()
             .filter(|alert| alert.is_page() && (alert.notice.kind == "unwatched") == is_unwatched);
+        let pages = pages
+            .filter(|alert| matches!(&*alert.notice.rule, "deadline" | "shared_cause" | "backoff"));
         let mut pages: Vec<_> = pages.map(|alert| (alert.written, alert.suspects(truth))).collect();
         pages.sort_unstable();
         for group in IN_GROUP.into_iter().chain([spare]) {

@@ -98,9 +98,12 @@ impl DeadlineSubject {
             if well > DETECTION {
                 worked = now;
             }
+            let may_relapse = downtime.streak <= settings.resolve_after + DETECTION;
             let is_announced = |began| {
                 alerts.iter().any(|alert| {
-                    self.is_in(alert, truth, began, now) && covers(alert, truth, worked, now)
+                    self.is_in(alert, truth, began, now)
+                        && (self.belongs_to_outage(alert, truth, worked)
+                            || may_relapse && (worked..=now).any(|at| is_relapse(alert, truth, at)))
                 })
             };
             // The clock of a host that has paged starts at zero when it works again.
@@ -169,6 +172,14 @@ impl DeadlineSubject {
         None
     }
 
+    /// Returns whether a host that last `worked` at that time was down at a page, or has failed
+    /// together with its outage.
+    fn belongs_to_outage(self, alert: &Alert<'_>, truth: &Truth<'_>, worked: Seconds) -> bool {
+        let has_returned =
+            worked > alert.written + DETECTION && self.fails(truth.at(alert.written));
+        worked <= alert.written + LATECOMER && !has_returned
+    }
+
     fn is_in(self, alert: &Alert<'_>, truth: &Truth<'_>, began: Seconds, now: Seconds) -> bool {
         let has_owner = !truth.scenario.settings.owners || alert.notice.labels.contains_key("team");
         let has_symptom = || match self.service {
@@ -198,12 +209,14 @@ impl DeadlineSubject {
     }
 }
 
-/// Returns whether a page may cover a host that last `worked` at that time. After the outage of the
-/// page, it covers only a relapse of more than half of its hosts.
-fn covers(alert: &Alert<'_>, truth: &Truth<'_>, worked: Seconds, now: Seconds) -> bool {
-    let is_relapse = |time| {
-        let failing = truth.ever(before(time, DETECTION), |facts| alert.may_have_symptom(facts));
-        2 * (alert.hosts & failing).count_ones() > alert.notice.affected
+/// Returns whether more than half of the hosts of a page may have failed again at a time. Hosts that
+/// have never come back do not count.
+fn is_relapse(alert: &Alert<'_>, truth: &Truth<'_>, time: Seconds) -> bool {
+    let failing = truth.ever(before(time, DETECTION), |facts| alert.may_have_symptom(facts));
+    let is_most = |hosts: Set| 2 * (alert.hosts & hosts).count_ones() > alert.notice.affected;
+    let stayed_down = || {
+        let since = alert.written.saturating_sub(DETECTION / 2);
+        truth.always(since..=time, |facts| alert.have_symptom(facts))
     };
-    worked <= alert.written + LATECOMER || (worked..=now).any(is_relapse)
+    is_most(failing) && is_most(failing & !stayed_down())
 }

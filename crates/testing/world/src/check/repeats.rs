@@ -70,8 +70,8 @@ fn has_no_new_host(truth: &Truth<'_>, earlier: &[&Alert<'_>], alert: &Alert<'_>)
 }
 
 /// Returns the hosts that an `earlier` page certainly covers when another `alert` is written: all
-/// in a relapse, and otherwise those that have not worked since. Hosts that may have paged
-/// `elsewhere` do not count towards a relapse.
+/// in a relapse that is shorter than `resolve_after`, and otherwise those that have not worked
+/// since. Hosts that may have paged `elsewhere` do not count towards a relapse.
 fn covered(truth: &Truth<'_>, earlier: &Alert<'_>, alert: &Alert<'_>, elsewhere: Set) -> Set {
     let period = earlier.written..=alert.written;
     let later = truth.ever(period.clone(), |facts| earlier.may_have_symptom(facts));
@@ -79,11 +79,15 @@ fn covered(truth: &Truth<'_>, earlier: &Alert<'_>, alert: &Alert<'_>, elsewhere:
     let failing = truth.always(before(alert.written, DETECTION / 2), |facts| {
         earlier.have_symptom(facts) & facts.accountable()
     });
-    let failing = failing & earlier.unresolved(truth, alert.written) & !elsewhere;
-    if earlier.scope.count_ones() < 2 || 2 * failing.count_ones() > peak {
-        return ALL;
-    }
-    truth.always(period, |facts| earlier.have_symptom(facts))
+    let stayed_down = truth.always(period, |facts| earlier.have_symptom(facts));
+    let relapsed = failing & earlier.unresolved(truth, alert.written) & !elsewhere & !stayed_down;
+    let is_relapse = earlier.scope.count_ones() < 2 || 2 * relapsed.count_ones() > peak;
+
+    // A verdict outlasts its outage until the next ping.
+    let start = alert.written.saturating_sub(truth.scenario.settings.resolve_after);
+    let allowance = start..=alert.written.saturating_sub(DETECTION / 2).max(start);
+    let lasting = truth.always(allowance, |facts| earlier.may_have_symptom(facts));
+    if is_relapse && lasting & earlier.hosts & !stayed_down == 0 { ALL } else { stayed_down }
 }
 
 fn has_same_symptom(one: &Alert<'_>, other: &Alert<'_>) -> bool {

@@ -83,6 +83,14 @@ fn relapse_must_neither_resolve_nor_page() {
 }
 
 #[test]
+fn relapse_that_lasts_must_page() {
+    let first = "resolve_after=01:00\n00:40 power-off db-1 for=00:40";
+    let played = format!("{first}\n02:00 power-off db-1 for=00:50 times=3 gap=00:20");
+    let judged = format!("{first}\n02:00 power-off db-1 for=03:10");
+    assert_breaks(&played, &judged, &[Promise::OutagePages]);
+}
+
+#[test]
 fn half_of_a_group_must_page_even_if_it_dies_in_steps() {
     let judged = include_str!("../../timelines/alone/half-in-steps.txt");
     assert_breaks(CALM, judged, &[Promise::EmergencyPages]);

@@ -6,6 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// "At once" includes this time to gather verdicts, and for a follower to wait for its leader.
 const AT_ONCE: u64 = 9;
 
+/// Hosts fail together if they do so within 12 intervals.
+const TOGETHER: u64 = 12 * 5;
+
 /// Domains are checked at this interval, which saves time.
 const STRIDE: u64 = 3;
 
@@ -41,6 +44,7 @@ impl Host {
 pub struct Page {
     pub time: u64,
     pub kind: &'static str,
+    pub rule: &'static str,
     pub is_critical: bool,
     pub owner: Option<String>,
     pub text: String,
@@ -58,6 +62,10 @@ impl Page {
             && (self.is_critical || !host.is_critical)
     }
 
+    fn is_at_deadline(&self) -> bool {
+        matches!(self.rule, "deadline" | "shared_cause")
+    }
+
     fn has_in_shared_scope(&self, host: &Host) -> bool {
         let mut scope = self.scope.split(',');
         scope.all(|part| !part.contains('=') || host.labels.iter().any(|label| label == part))
@@ -65,7 +73,8 @@ impl Page {
 
     /// Returns the last `N of M` in its text.
     fn total(&self) -> Option<[usize; 2]> {
-        let words: Vec<_> = self.text.split(' ').collect();
+        let text = self.text.replace(',', "");
+        let words: Vec<_> = text.split(' ').collect();
         let mut totals = words.windows(3).filter(|words| words[1] == "of").rev();
         totals.find_map(|words| Some([words[0].parse().ok()?, words[2].parse().ok()?]))
     }
@@ -85,6 +94,8 @@ struct Debt {
     alerts: BTreeMap<String, bool>,
     /// Those of them since which it has worked. They cover only a relapse.
     released: BTreeSet<String>,
+    /// Whether its present outage is part of a relapse, which may last for `resolve_after`.
+    has_relapsed: bool,
     last_out: u64,
     last_bad: u64,
     downtime: u64,
@@ -131,7 +142,8 @@ impl Checker {
         self.release(hosts, firing);
         for (number, (host, debt)) in hosts.iter().zip(&mut self.debts).enumerate() {
             let mut covering = debt.alerts.keys().filter(|&id| !debt.released.contains(id));
-            let is_announced = covering.any(|id| firing[id].reaches(host));
+            let is_announced = covering.any(|id| firing[id].reaches(host))
+                || debt.has_relapsed && debt.out <= self.resolve_after;
             let is_owed = debt.out > 0 && !is_announced && debt.boot <= Some(now);
             debt.owed = if is_owed { debt.owed + 1 } else { 0 };
             if host.lacks_service() && is_announced {
@@ -163,18 +175,20 @@ impl Checker {
         Ok(())
     }
 
-    /// The exception for a relapse. A host that works again starts its clock at zero.
+    /// A host that works again starts its clock at zero. Only such hosts count for a relapse.
     fn release(&mut self, hosts: &[Host], firing: &Firing) {
         let mut failing = BTreeMap::<String, usize>::new();
         for (host, debt) in hosts.iter().zip(&mut self.debts) {
             debt.alerts.retain(|id, _| firing.contains_key(id));
             debt.released.retain(|id| debt.alerts.contains_key(id));
-            for id in debt.alerts.keys() {
-                if !host.is_up || host.silent_since.is_some() || !host.is_listed {
+            if !host.is_up || host.silent_since.is_some() || !host.is_listed {
+                for id in &debt.released {
                     *failing.entry(id.clone()).or_default() += 1;
-                } else if debt.released.insert(id.clone()) {
-                    debt.downtime = 0;
                 }
+            } else if debt.has_relapsed || debt.released.len() < debt.alerts.len() {
+                debt.released = debt.alerts.keys().cloned().collect();
+                debt.has_relapsed = false;
+                debt.downtime = 0;
             }
         }
         let is_relapse = |id: &String| {
@@ -183,7 +197,7 @@ impl Checker {
                 || failing.get(id).is_some_and(|&count| 2 * count > page.hosts.len())
         };
         for (_, debt) in hosts.iter().zip(&mut self.debts).filter(|(host, _)| !host.is_up) {
-            debt.released.retain(|id| !is_relapse(id));
+            debt.has_relapsed |= debt.released.iter().any(is_relapse);
         }
     }
 
@@ -259,7 +273,13 @@ impl Checker {
     ) -> Result<(), String> {
         let page = &firing[id];
         let [down, size] = page.total().unwrap_or([1, 1]);
-        let latest = page.time + 2 + if 2 * down >= size { 12 * 5 } else { 0 };
+        let window = match page.hosts.len() {
+            _ if 2 * down >= size => TOGETHER,
+            1_000.. => 5,
+            _ => 0,
+        };
+        let latest = page.time + 2 + window;
+        let longest = page.hosts.iter().map(|&number| self.debts[number].out).max().unwrap_or(0);
         let mut groups = BTreeSet::new();
         let mut dead = 0;
         for (number, (host, debt)) in hosts.iter().zip(&mut self.debts).enumerate() {
@@ -274,12 +294,17 @@ impl Checker {
                 debt.alerts.insert(id.to_owned(), true);
                 debt.last_bad = now;
                 debt.removed = debt.removed.map(|(at, _)| (at, true));
-                groups.insert(host.domains[0]);
+                if page.is_at_deadline() || page.rule == "backoff" {
+                    groups.insert(host.domains[0]);
+                }
             } else if is_within
                 && page.reaches(host)
                 && host.silent_since.is_some_and(|at| at <= latest)
             {
-                let is_owed = debt.owed > AT_ONCE && debt.alerts.is_empty() && debt.has_answered;
+                let is_owed = debt.owed > AT_ONCE
+                    && debt.alerts.is_empty()
+                    && debt.has_answered
+                    && (!page.is_at_deadline() || longest < debt.out + TOGETHER);
                 let counts_it = |other: &Page| other.time == now && other.hosts.contains(&number);
                 if now == page.time
                     && is_owed

@@ -47,8 +47,9 @@ pub struct RandomFleet {
 }
 
 impl RandomFleet {
-    pub fn new(random: &mut SmallRng, has_owners: bool) -> Self {
-        let count = 500_f64.powf(random.random_range(0.0..1.1)).min(500.0) as usize;
+    pub fn new(random: &mut SmallRng, has_owners: bool, count: Option<usize>) -> Self {
+        let small = 500_f64.powf(random.random_range(0.0..1.1)).min(500.0) as usize;
+        let count = count.unwrap_or(small);
         let waits: Vec<_> =
             (0..random.random_range(1..6)).map(|_| *WAITS.choose(random).unwrap()).collect();
         let lab = *[0.0, 0.0, 0.3].choose(random).unwrap();
@@ -131,6 +132,16 @@ impl RandomFleet {
         }
         if event > 10 {
             self.reload();
+        }
+    }
+
+    /// Lets hosts all over the fleet die within a few seconds.
+    pub fn kill_fraction(&mut self, random: &mut SmallRng, fraction: f64) {
+        for machine in &mut self.machines {
+            if random.random_bool(fraction) {
+                let time = self.now + random.random_range(0..4);
+                machine.fault.get_or_insert((IncidentKind::Down, time));
+            }
         }
     }
 

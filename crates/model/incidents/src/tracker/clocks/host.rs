@@ -25,6 +25,8 @@ pub struct HostState {
     pub services: ServiceClocks,
     /// Until when its services may only be catching up, after it was unwatched or has restarted.
     pub settled: Clock,
+    /// Whether its announced restart excuses it no longer, because no host of its group works.
+    has_lapsed: bool,
 }
 
 impl HostState {
@@ -36,6 +38,7 @@ impl HostState {
             history,
             services: ServiceClocks::new(),
             settled: Clock::ZERO,
+            has_lapsed: false,
         }
     }
 
@@ -56,7 +59,7 @@ impl HostState {
         self.has_symptom_of_services() && self.services.fail_without_probe()
     }
 
-    fn has_symptom_of_services(&self) -> bool {
+    pub fn has_symptom_of_services(&self) -> bool {
         matches!(&self.condition, HostCondition::Symptom(symptom) if symptom.kind.is_of_services())
     }
 
@@ -83,6 +86,29 @@ impl HostState {
             self.services.of_zombie(&self.history)
         } else {
             self.services.of_silent_host(&self.history)
+        }
+    }
+
+    /// Returns when the present outage of the host began, or that of its first service without a
+    /// page.
+    pub fn down_since(&self) -> Option<Clock> {
+        let owed = self.services.owed().filter_map(|name| self.services.get(name)?.since());
+        self.history.silence.since().or_else(|| owed.min())
+    }
+
+    /// Returns since when it has been silent in an announced restart that excuses it.
+    pub fn restarting_since(&self) -> Option<Clock> {
+        let is_excused = Topic::of_condition(&self.condition) == Some(Topic::DOWN)
+            && !self.history.allowance.is_zero();
+        is_excused.then(|| self.history.silence.since())?
+    }
+
+    pub(super) fn end_allowance(&mut self, service: Option<&str>) {
+        if let Some(name) = service {
+            self.services.end_allowance(name);
+        } else {
+            self.has_lapsed = true;
+            self.history.allowance = Duration::ZERO;
         }
     }
 
@@ -171,6 +197,7 @@ impl HostState {
                 self.settled = clock + MAX_VERDICT_WAIT;
             }
             self.history.silence.end(clock);
+            self.has_lapsed = false;
         }
         if symptom.is_none_or(|symptom| symptom.kind != IncidentKind::Unwatched) {
             self.history.unjudged_listings = 0;
@@ -203,7 +230,7 @@ impl HostState {
         }
         self.history.allowance = match outage.kind {
             IncidentKind::Unwatched => UNWATCHED,
-            IncidentKind::Down => match step.view.restart_time(host) {
+            IncidentKind::Down if !self.has_lapsed => match step.view.restart_time(host) {
                 Some(time) if self.history.silence.is_repeated() => time,
                 // The verdict must come first, because it tells a dead host from a zombie.
                 Some(time) => time + MAX_VERDICT_WAIT,
@@ -231,7 +258,7 @@ impl HostState {
             // Its name is shared by all hosts, which makes topics cheap to compare.
             HostCondition::Symptom(symptom)
                 if symptom.kind == IncidentKind::Service
-                    && self.services.dead().eq(symptom.service.as_deref()) =>
+                    && self.services.dead().eq(&symptom.service) =>
             {
                 return None;
             }

@@ -35,6 +35,14 @@ impl<'a> KnownHosts<'a> {
         self.fleet.target(host).is_some_and(|target| self.fleet.group_of(target).min_up.is_some())
     }
 
+    /// Returns the kind that decides the severity of a host in a page of this `kind`. The page for
+    /// a service also takes zombies along.
+    pub fn kind_in(&self, kind: IncidentKind, host: TargetIndex) -> IncidentKind {
+        let is_zombie =
+            kind == IncidentKind::Service && self.clocks.topic(host) == Some(Topic::ZOMBIE);
+        if is_zombie { IncidentKind::Zombie } else { kind }
+    }
+
     pub fn address(&self, host: TargetIndex) -> Option<IpAddr> {
         Some(self.fleet.target(host)?.address?.ip())
     }

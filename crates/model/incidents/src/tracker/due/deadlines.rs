@@ -10,8 +10,8 @@ use crate::{
     Rule,
     tracker::{
         clocks::known::KnownHosts,
-        thresholds::{BACKOFF_PAGES, BACKOFF_QUIET, MEMORY},
-        values::{Audience, Clock, Decision, Topic, class_of, group_of},
+        thresholds::{BACKOFF_PAGES, BACKOFF_QUIET, MEMORY, OUTAGE_INTERVALS},
+        values::{Audience, Clock, Decision, Topic, class_of, group_of, interval_of},
     },
 };
 
@@ -38,12 +38,20 @@ pub struct Deadlines {
 
 impl Deadlines {
     /// Returns when a host is due if it stays down.
-    pub fn deadline(&self, known: KnownHosts<'_>, host: TargetIndex) -> Option<(Clock, Rule)> {
+    pub fn deadline(
+        &self,
+        known: KnownHosts<'_>,
+        waiting: &Waiting,
+        host: TargetIndex,
+    ) -> Option<(Clock, Rule)> {
         let class = class_of(known.fleet, host)?;
         let state = known.clocks.get(host)?;
         let plain = state.due_after(class.incident_after)?;
         let extended = state.due_after(class.incident_after + class.incident_backoff)?;
         Some(match self.backoff_end(known, host) {
+            _ if waiting.get(host).is_some_and(|candidate| candidate.is_spreading) => {
+                (extended, Rule::Spreading)
+            }
             Some(end) if end > plain => (extended.min(end), Rule::Backoff),
             _ => (plain, Rule::Deadline),
         })
@@ -113,6 +121,19 @@ pub fn shared_deadline(known: KnownHosts<'_>, host: TargetIndex) -> Option<Clock
     known.clocks.get(host)?.due_after(class.shared_incident_after.min(class.incident_after))
 }
 
+/// Returns the last time at which a host can have failed together with one of the `due` hosts.
+pub fn cutoff(known: KnownHosts<'_>, due: impl IntoIterator<Item = TargetIndex>) -> Option<Clock> {
+    let end = |host| {
+        Some(known.clocks.down_since(host)? + interval_of(known.fleet, host) * OUTAGE_INTERVALS)
+    };
+    due.into_iter().map(|host| end(host).unwrap_or(Clock::MAX)).max()
+}
+
+/// Returns whether a host has failed by the `cutoff` of a page. A silent one is failing `now`.
+pub fn failed_by(known: KnownHosts<'_>, host: TargetIndex, cutoff: Clock, now: Clock) -> bool {
+    known.clocks.down_since(host).unwrap_or(now) <= cutoff
+}
+
 /// Holds back the pages for a shared cause until `shared_incident_after`. Returns the other
 /// decisions, and those whose wait is over.
 pub fn await_shared(
@@ -141,18 +162,19 @@ pub fn await_shared(
         }
     }
     let mut outages: BTreeMap<_, Decision> = BTreeMap::new();
-    for (host, candidate) in waiting.iter().filter(|(_, candidate)| candidate.topic == *topic) {
-        if let Some(scope) = &candidate.shared {
+    let marked = waiting.select_with_zombies(known.clocks, topic, |other| other.shared.is_some());
+    for host in marked {
+        if let Some(scope) = waiting.get(host).and_then(|candidate| candidate.shared.as_ref()) {
             let new = || Decision::new(Rule::SharedCause, topic, (**scope).clone(), Vec::new());
             outages.entry(scope.to_string()).or_insert_with(new).hosts.push(host);
         }
     }
-    for outage in outages.into_values() {
-        if outage
-            .hosts
-            .iter()
-            .any(|&host| shared_deadline(known, host).is_some_and(|due| due <= now))
-        {
+    for mut outage in outages.into_values() {
+        let is_due =
+            |&host: &TargetIndex| shared_deadline(known, host).is_some_and(|due| due <= now);
+        if let Some(cutoff) = cutoff(known, outage.hosts.iter().copied().filter(is_due)) {
+            outage.cutoff = cutoff;
+            outage.hosts.retain(|&host| failed_by(known, host, cutoff, now));
             for &host in &outage.hosts {
                 waiting.hosts.entry(host).and_modify(|candidate| candidate.shared = None);
             }

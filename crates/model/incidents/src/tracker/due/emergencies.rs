@@ -107,6 +107,13 @@ pub fn wider_zone(
     })
 }
 
+/// Returns those of these hosts that page as a wider zone.
+pub fn in_further_zones(facts: &Facts<'_>, hosts: &[TargetIndex]) -> Vec<TargetIndex> {
+    let spreading = facts.spreading();
+    let is_further = |&host: &TargetIndex| wider_zone(facts, host, &spreading).is_some();
+    hosts.iter().copied().filter(is_further).collect()
+}
+
 fn members_of(facts: &Facts<'_>, domain: DomainIndex, standings: &[Standing]) -> Vec<TargetIndex> {
     let mut hosts = failing(facts, standings);
     hosts.retain(|&host| facts.census.domains_of(host).contains(&domain));

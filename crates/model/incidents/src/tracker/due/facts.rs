@@ -14,7 +14,7 @@ use super::{
     zones::Zones,
 };
 use crate::{
-    Domains, Headline, IncidentKind,
+    Domains, Headline, IncidentKind, Rule,
     tracker::{
         clocks::{Clocks, known::KnownHosts},
         inventory::Inventory,
@@ -78,14 +78,19 @@ impl<'a> Facts<'a> {
         self.step.view.domains()
     }
 
+    /// Returns when a host is due if it stays down.
+    pub fn deadline(&self, host: TargetIndex) -> Option<(Clock, Rule)> {
+        self.deadlines.deadline(self.known, self.waiting, host)
+    }
+
     /// Returns the services that a page for these hosts would name.
     pub fn failed_services(&self, topic: &'a Topic, hosts: &[TargetIndex]) -> Vec<&'a str> {
         match topic.kind {
             IncidentKind::Service => Vec::from_iter(topic.service.as_deref()),
             IncidentKind::Zombie => {
                 let clocks = self.clocks;
-                let owed = hosts.iter().flat_map(|&host| clocks.unannounced_services(host));
-                Vec::from_iter(owed.collect::<BTreeSet<_>>())
+                let owed = hosts.iter().flat_map(|&host| clocks.owed_services(host));
+                Vec::from_iter(owed.map(|name| &**name).collect::<BTreeSet<_>>())
             }
             _ => Vec::new(),
         }

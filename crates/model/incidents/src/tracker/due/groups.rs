@@ -26,7 +26,7 @@ use crate::{
     tracker::{
         clocks::known::KnownHosts,
         thresholds::{GROUP_GATHER, MAX_SKEW, MEMORY, NONE_UP},
-        values::{Clock, Downtime, MemberId, OpenIncident, Recipient, Step, group_of},
+        values::{Clock, Downtime, FaultId, OpenIncident, Recipient, Step, Subject, group_of},
     },
 };
 
@@ -111,7 +111,7 @@ impl Groups {
 
     /// Returns the affected members of an incident of whole groups, in the order of the fleet.
     pub fn failing_in(&self, open: &OpenIncident) -> Vec<&Shortage> {
-        let affected = open.members.values().filter(|member| member.is_affected);
+        let affected = open.members().filter(|member| member.is_affected);
         let mut short: Vec<_> = affected.filter_map(|member| self.short.get(&member.key)).collect();
         short.sort_unstable_by_key(|shortage| shortage.domain);
         short
@@ -349,13 +349,13 @@ impl Groups {
     }
 
     /// Starts the clocks of the groups that a page has `released` at zero.
-    pub fn reset(&mut self, released: &[MemberId]) {
+    pub fn reset(&mut self, released: &[FaultId]) {
         if released.is_empty() {
             return;
         }
-        let released: BTreeSet<_> = released.iter().collect();
+        let released: BTreeSet<_> = released.iter().map(|id| id.subject).collect();
         for (name, time) in &mut self.times {
-            if released.contains(&MemberId::Key(Group::key(name))) {
+            if released.contains(&Subject::Key(Group::key(name))) {
                 time.limit_earlier(Duration::ZERO);
             }
         }

@@ -8,7 +8,7 @@ use crate::{
     paging::{Entry, Wait},
     tracker::{
         clocks::{host::HostState, known::KnownHosts},
-        values::{Claim, Clock, OpenIncident},
+        values::{Clock, Debt, OpenIncident, Row, State, sort},
     },
 };
 
@@ -21,6 +21,10 @@ pub fn index(
     clock: Clock,
     time: u64,
 ) -> PagingIndex {
+    let waiting = |host, wait, due: Clock| {
+        let due = time + due.saturating_sub(clock).as_millis() as u64;
+        Entry::Waiting(wait, due, known.audience(host).severity)
+    };
     let mut entries = HashMap::default();
     // Reading each host would miss the cache. Announced hosts are counted below, and a host
     // that is silent, booting, out of service or in maintenance never has the standing `Up`.
@@ -45,7 +49,7 @@ pub fn index(
     }
     for (&host, candidate) in &stage.waiting.hosts {
         if !entries.contains_key(&host)
-            && let Some((due, rule)) = stage.deadlines.deadline(known, host)
+            && let Some((due, rule)) = stage.deadlines.deadline(known, &stage.waiting, host)
         {
             let shared = candidate
                 .shared
@@ -59,24 +63,37 @@ pub fn index(
                 _ if due == candidate.hold || Some(due) == restart_end => Wait::Allowance,
                 _ if shared.is_some() => Wait::Shared,
                 Rule::Backoff => Wait::Backoff,
+                Rule::Spreading => Wait::Spreading,
                 _ => Wait::Deadline,
             };
-            let due = time + due.saturating_sub(clock).as_millis() as u64;
-            entries.insert(host, Entry::Waiting(wait, due, known.audience(host).severity));
+            entries.insert(host, waiting(host, wait, due));
         }
     }
-    let is_outage = |open: &&OpenIncident| open.headline().kind.is_outage();
-    let counted = open.iter().filter(is_outage).map(|open| {
-        let hosts = open.hosts().filter(|&(host, member)| match member.claim {
-            // A further service of the host may wait for its own page.
-            Claim::Explains => member.is_affected && stage.waiting.get(host).is_none(),
-            claim => member.is_affected && claim == Claim::StillDown,
-        });
-        (open.incident.clone(), hosts.map(|(host, _)| host).collect())
-    });
+    let mut counted = Vec::new();
+    for open in open.iter().filter(|open| open.headline().kind.is_outage()) {
+        for (id, row) in &open.rows {
+            if let Some((host, until)) = id.host().zip(row.state.excused_until())
+                && !row.is_hidden()
+                && let Some((due, _)) = stage.deadlines.deadline(known, &stage.waiting, host)
+            {
+                let entry = || waiting(host, Wait::Relapse, due.max(until));
+                entries.entry(host).or_insert_with(entry);
+            }
+        }
+        let has_paged = |row: &Row| {
+            let is_told = matches!(row.state, State::Told | State::Starting { .. });
+            is_told && row.is_affected() && !row.is_hidden()
+        };
+        // A further service of the host may wait for its own page.
+        let waits = |host: &_| stage.waiting.hosts.contains_key(host) || entries.contains_key(host);
+        let told = open.hosts_with(has_paged).filter(|host| !waits(host));
+        let left_behind = open.hosts_with(|row| row.state == State::Owed(Debt::StillDown));
+        let mut hosts: Vec<_> = told.chain(left_behind).collect();
+        sort(&mut hosts);
+        counted.push((open.incident.clone(), hosts));
+    }
     PagingIndex {
-        counted: counted.collect(),
-
+        counted,
         fleet: known.inventory.fleet.clone(),
         entries,
         ..PagingIndex::of_moves(known.inventory.moves.clone())

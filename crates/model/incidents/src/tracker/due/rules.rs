@@ -7,7 +7,7 @@ use probe_common::index::TargetIndex;
 
 use super::{
     facts::Facts,
-    waiting::{Need, Phase},
+    waiting::{Candidate, Need, Phase},
 };
 use crate::{
     IncidentKind, IncidentScope, Pattern, Rule,
@@ -19,15 +19,17 @@ use crate::{
 
 /// Returns the unannounced and silent hosts that have at least reached a phase.
 pub fn unannounced(facts: &Facts<'_>, topic: &Topic, phase: Phase) -> Vec<TargetIndex> {
-    facts
-        .waiting
-        .select(topic, |candidate| candidate.phase >= phase && candidate.is_unannounced(facts.now))
+    facts.waiting.select_with_zombies(facts.clocks, topic, |candidate| {
+        candidate.phase >= phase && candidate.is_unannounced(facts.now)
+    })
 }
 
 /// Rules 1 and 2: returns the hosts that have reached their deadline.
 pub fn overdue(facts: &Facts<'_>, topic: &Topic) -> BTreeMap<TargetIndex, Rule> {
     let rule = |&host| {
-        let (due, rule) = facts.deadlines.deadline(facts.known, host)?;
+        let (due, rule) = facts.deadline(host)?;
+        // The grouping decides whether the outage still spreads.
+        let rule = if rule == Rule::Spreading { Rule::Deadline } else { rule };
         (due <= facts.now).then_some((host, rule))
     };
     unannounced(facts, topic, Phase::Searched).iter().filter_map(rule).collect()
@@ -42,7 +44,8 @@ pub fn cold_start(facts: &Facts<'_>) -> Vec<TargetIndex> {
 
 /// Returns the hosts that stay down after most of their outage has recovered.
 pub fn still_down(facts: &Facts<'_>, topic: &Topic) -> Vec<TargetIndex> {
-    once_gathered(facts, facts.waiting.select(topic, |candidate| candidate.need == Need::StillDown))
+    let is_left = |candidate: &Candidate| candidate.need == Need::StillDown;
+    once_gathered(facts, facts.waiting.select_with_zombies(facts.clocks, topic, is_left))
 }
 
 /// Returns all the hosts as soon as the first has ended its gathering, and none before.

@@ -18,7 +18,7 @@ use crate::{
     Lack, Rule, text,
     tracker::{
         thresholds::{GROUP_GATHER, MAX_NAMES, MAX_SKEW, MAX_VERDICT_WAIT, NONE_UP},
-        values::{Clock, MemberId, OpenIncident, group_of},
+        values::{Clock, Debt, OpenIncident, Row, State, Subject, group_of},
     },
 };
 
@@ -111,7 +111,7 @@ fn removed_after_page(facts: &Facts<'_>) -> HashSet<(u64, Option<String>)> {
     for record in facts.inventory.records.0.values().filter(|record| record.is_announced) {
         if record.services.are_only_fault(&record.history) {
             let dead = record.services.dead();
-            found.extend(dead.map(|service| (record.group, Some(service.to_owned()))));
+            found.extend(dead.map(|service| (record.group, Some(service.to_string()))));
         } else {
             found.insert((record.group, None));
         }
@@ -213,7 +213,7 @@ fn unreported<'a>(
     let mut due: BTreeMap<_, _> = due.map(|shortage| (shortage.key, shortage)).collect();
     for open in facts.open.iter().filter(|open| open.headline().short_group().is_some()) {
         // As with hosts, those that stay short after most have recovered get a page of their own.
-        let left = open.members.len();
+        let left = open.rows.len();
         if open.has_several_groups()
             && 2 * left < open.incident.peak as usize
             && open.count() as usize == left
@@ -233,9 +233,10 @@ fn unreported<'a>(
             }
             Lack::ScaledToZero => !should_have_hosts_up(facts, shortage),
         };
-        for member in open.members.values().filter(|member| !member.is_released) {
-            if due.get(&member.key).is_some_and(still_holds) {
-                due.remove(&member.key);
+        for row in open.rows.values().filter(|row| !row.state.is_released() && !row.state.is_owed())
+        {
+            if due.get(&row.key).is_some_and(still_holds) {
+                due.remove(&row.key);
             }
         }
     }
@@ -290,11 +291,12 @@ fn reported_by<'a>(
     });
     let mut unseen: HashMap<_, _> =
         named.iter().map(|&shortage| (shortage.domain, shortage)).collect();
-    let affected = open.members.iter().filter(|(_, member)| member.is_affected);
-    let groups = affected.filter_map(|(subject, _)| match subject {
-        MemberId::Host(host) => facts.census.group_of(*host),
-        MemberId::Key(key) => {
-            let group = facts.inventory.records.0.get(key)?.group;
+    let is_lasting = |row: &Row| row.state == State::Owed(Debt::LastingRelapse);
+    let affected = open.rows.iter().filter(|(_, row)| row.is_affected() && !is_lasting(row));
+    let groups = affected.filter_map(|(id, _)| match id.subject {
+        Subject::Host(host) => facts.census.group_of(host),
+        Subject::Key(key) => {
+            let group = facts.inventory.records.0.get(&key)?.group;
             Some(facts.groups.short.get(&group)?.domain)
         }
     });

@@ -7,7 +7,7 @@ use crate::{
     Headline, HostCondition, IncidentKind, Pattern,
     tracker::{
         clocks::{host::HostState, known::KnownHosts},
-        values::{Clock, ServiceClock, Topic},
+        values::{Clock, Cover, ServiceClock, Topic},
     },
 };
 
@@ -54,8 +54,8 @@ pub enum Occasion<'a> {
     Listed {
         is_booting: bool,
     },
-    /// Its condition has changed, or the incident that counts it, which has this pattern.
-    Changed(Option<Pattern>),
+    /// Its condition has changed, or what the open incidents say about it.
+    Changed(Option<Cover>),
     /// Its wait for the other verdicts of its outage is over.
     Gathered,
     Joined(&'a Headline),
@@ -72,14 +72,14 @@ pub fn derive(
     Some(match occasion {
         Occasion::Listed { is_booting: true } => Standing::Pending,
         Occasion::Listed { is_booting: false } => Standing::Up,
-        Occasion::Changed(counted_by) => {
+        Occasion::Changed(cover) => {
             let state = known.clocks.get(host);
             let condition = known.clocks.condition(host);
             let may_be_out = Topic::of_condition(condition)
                 .is_some_and(|topic| topic.kind.is_outage())
                 || known.history(host).is_new()
                 || state.is_some_and(|state| state.failed.is_some() || state.is_out());
-            match (counted_by, waiting.get(host)) {
+            match (cover, waiting.get(host)) {
                 _ if *condition == HostCondition::Maintenance => Standing::Maintenance,
                 _ if !may_be_out => Standing::Up,
                 (_, Some(candidate))
@@ -87,7 +87,7 @@ pub fn derive(
                 {
                     Standing::Elastic
                 }
-                (Some(Pattern::NeverAnswered), _) => Standing::Stale,
+                (Some(Cover::Explained(Pattern::NeverAnswered)), _) => Standing::Stale,
                 (Some(_), _) => Standing::Announced,
                 (None, Some(candidate)) if candidate.is_unannounced(clock) => match candidate.phase
                 {
@@ -137,9 +137,8 @@ pub fn of_service(state: Option<&HostState>, whole: CensusEntry, service: &str) 
     let announced = CensusEntry { standing: Standing::Announced, ..whole };
     match (clock.filter(|clock| clock.is_dead()), whole.is_by_service) {
         (None, true) => CensusEntry::UP,
-        (Some(clock), true) if !clock.is_owed() => announced,
         // A death cannot end a service that had already failed.
-        (Some(clock), false) if clock.has_page() => announced,
+        (Some(clock), _) if clock.is_covered() => announced,
         _ => whole,
     }
 }

@@ -8,7 +8,7 @@ use probe_common::index::TargetIndex;
 use crate::{
     HostCondition, IncidentKind, IncidentScope,
     tracker::{
-        clocks::host::HostState,
+        clocks::{Clocks, host::HostState},
         thresholds::{GATHER_QUIET, GROUP_GATHER, MAX_GATHER, MAX_REJOIN_WAIT, MAX_VERDICT_WAIT},
         values::{Clock, Past, Role, Step, Times, Topic},
     },
@@ -49,6 +49,8 @@ pub struct Candidate {
     pub hold: Clock,
     /// The scope with which it has failed, while it waits for `shared_incident_after`.
     pub shared: Option<Arc<IncidentScope>>,
+    /// Whether its zone is a further one to fall, which waits for others as in a backoff.
+    pub is_spreading: bool,
     /// Whether another monitor has said that it has not paged yet.
     pub is_owed: bool,
     /// Whether a broken path explains it.
@@ -106,6 +108,7 @@ impl Waiting {
                 // Behind a parent that has returned, a host is unwatched until its next answer.
                 hold: if was_out { clock + MAX_VERDICT_WAIT } else { hold },
                 shared: None,
+                is_spreading: false,
                 is_owed: false,
                 is_covered: false,
             }
@@ -240,7 +243,22 @@ impl Waiting {
         hosts.map(|(host, _)| host).collect()
     }
 
-    /// Returns the symptoms that hosts wait with, the worst first.
+    /// Like [`Self::select`], but a service also has the zombies that lack it.
+    pub fn select_with_zombies(
+        &self,
+        clocks: &Clocks,
+        topic: &Topic,
+        wanted: impl Fn(&Candidate) -> bool,
+    ) -> Vec<TargetIndex> {
+        let hosts = self.iter().filter(|&(host, candidate)| {
+            let is_zombie = || candidate.topic == Topic::ZOMBIE && clocks.is_zombie_of(host, topic);
+            wanted(candidate) && (candidate.topic == *topic || is_zombie())
+        });
+        hosts.map(|(host, _)| host).collect()
+    }
+
+    /// Returns the symptoms that hosts wait with, the worst first. But each service precedes the
+    /// zombies, because its page takes along those that lack it.
     pub fn topics(&self) -> Vec<Topic> {
         let mut topics = Vec::new();
         for (_, candidate) in self.iter() {
@@ -248,7 +266,11 @@ impl Waiting {
                 topics.push(candidate.topic.clone());
             }
         }
-        topics.sort();
+        topics.sort_by_key(|topic| {
+            let is_zombie = *topic == Topic::ZOMBIE;
+            let kind = if is_zombie { IncidentKind::Service } else { topic.kind };
+            (kind, is_zombie, topic.service.clone())
+        });
         topics
     }
 

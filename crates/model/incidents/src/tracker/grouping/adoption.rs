@@ -61,7 +61,7 @@ impl Offers {
 /// more pages for the host's services than this one, or of fewer.
 pub fn fits(facts: &Facts<'_>, topic: &Topic, host: TargetIndex) -> bool {
     let clocks = facts.clocks;
-    let is_owed = |name| clocks.unannounced_services(host).any(|owed| owed == name);
+    let is_owed = |name| clocks.owes(host, name);
     [clocks.topic(host), Topic::of_condition(clocks.condition(host))]
         .iter()
         .flatten()

@@ -167,7 +167,7 @@ pub fn stragglers(facts: &Facts<'_>, topic: &Topic, bad: &mut Vec<TargetIndex>) 
         hosts.retain(|&host| {
             let site = sites.among(sites.domains.of(host));
             let known = members.get(&site).map_or(0, Vec::len);
-            open.member(host).is_none() && slow_site(&sites, site, known).is_some()
+            !open.has_host(host) && slow_site(&sites, site, known).is_some()
         });
         bad.retain(|&host| !has(&hosts, host));
         decisions.push(Decision::new(Rule::Immediate, topic, headline.scope.clone(), hosts));

@@ -80,10 +80,7 @@ fn drop_spare(facts: &Facts<'_>, topic: &Topic, lone: &mut Vec<TargetIndex>) {
         };
         // A member cannot leave its incident without another one.
         let is_member = || {
-            facts
-                .open
-                .iter()
-                .any(|open| open.headline().kind <= topic.kind && open.member(host).is_some())
+            facts.open.iter().any(|open| open.headline().kind <= topic.kind && open.has_host(host))
         };
         !facts.known.is_elastic(host) || census.group_of(host).is_some_and(is_needed) || is_member()
     });

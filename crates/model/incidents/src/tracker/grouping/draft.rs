@@ -33,8 +33,9 @@ pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
     let measured = step.view.measure(kind, hosts).filter(|_| *scope != IncidentScope::Other);
     let usual = measured.and_then(|measured| measured.severity(scope));
     let usual = usual.unwrap_or(kind.default_severity());
-    let severities =
-        hosts.iter().map(|&host| step.settings.severity(facts.fleet, host, kind, usual));
+    let severities = hosts.iter().map(|&host| {
+        step.settings.severity(facts.fleet, host, facts.known.kind_in(kind, host), usual)
+    });
     let severities = severities.chain(removed().map(|host| host.audience.severity));
     let severity = severities.max().unwrap_or(Severity::Info);
     let (pattern, severity) = match (rule, scope) {
@@ -145,7 +146,9 @@ fn full_cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> (String, In
         && heartbeats::are_missing(facts, &decision.topic, &decision.hosts);
     let write = |naming: Naming<'_>| {
         let (opening, dead_services) = cause_with_services(facts, decision, total, naming);
-        let explanation = Explanation { opening, dead_services, wrong_key, no_heartbeats };
+        let further_services = further_services(facts, decision);
+        let explanation =
+            Explanation { opening, dead_services, further_services, wrong_key, no_heartbeats };
         explanation.write(MAX_NAMES)
     };
     let has_groups = Cell::new(false);
@@ -174,8 +177,8 @@ fn cause_with_services(
     naming: Naming<'_>,
 ) -> (Opening, Vec<String>) {
     let cause = cause(facts, decision, total, naming).unwrap_or(Opening::None);
-    let owed = decision.hosts.iter().flat_map(|&host| facts.clocks.unannounced_services(host));
-    let mut owed: BTreeSet<_> = owed.collect();
+    let owed = decision.hosts.iter().flat_map(|&host| facts.clocks.owed_services(host));
+    let mut owed: BTreeSet<_> = owed.map(|name| &**name).collect();
     let has_probe = owed.remove(ServiceFault::PROBE);
     // The verdict on a host may begin with a service that had its own page.
     let is_named_first = |name: &&str| matches!(&cause, Opening::Verdict(cause) if cause.dead_service() == Some(name));
@@ -188,9 +191,23 @@ fn cause_with_services(
     (if is_telling { cause } else { Opening::None }, dead)
 }
 
+/// Returns the other services that the page of a service takes along, each with its number of hosts.
+fn further_services(facts: &Facts<'_>, decision: &Decision) -> Vec<(String, u32)> {
+    if decision.topic.kind != IncidentKind::Service {
+        return Vec::new();
+    }
+    let mut counts = BTreeMap::new();
+    for name in decision.hosts.iter().flat_map(|&host| facts.clocks.owed_services(host)) {
+        if Some(name) != decision.topic.service.as_ref() {
+            *counts.entry(name).or_default() += 1;
+        }
+    }
+    counts.into_iter().map(|(name, hosts)| (name.to_string(), hosts)).collect()
+}
+
 /// Returns the cause of a host's verdict, without the services that have already paged.
 fn new_cause(facts: &Facts<'_>, host: TargetIndex) -> Option<Cause> {
-    let is_new = |name: &str| facts.clocks.unannounced_services(host).any(|owed| owed == name);
+    let is_new = |name: &str| facts.clocks.owes(host, name);
     Some(facts.step.view.cause(host)?.with_only(&is_new))
 }
 

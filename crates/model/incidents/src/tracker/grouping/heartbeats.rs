@@ -19,7 +19,7 @@ use crate::{
 pub fn are_missing(facts: &Facts<'_>, topic: &Topic, hosts: &[TargetIndex]) -> bool {
     let is_unheard = |&host: &TargetIndex| {
         facts.clocks.get(host).is_some_and(HostState::lacks_only_services)
-            && facts.clocks.unannounced_services(host).any(|name| name == AGENT)
+            && facts.clocks.owes(host, AGENT)
     };
     topic.kind.is_of_services() && !hosts.is_empty() && hosts.iter().all(is_unheard)
 }

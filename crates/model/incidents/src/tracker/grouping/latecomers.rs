@@ -1,6 +1,6 @@
 //! Finds the hosts whose verdict came after the page for their outage. They join it without a page.
 
-use std::{cell::LazyCell, collections::BTreeSet, time::Duration};
+use std::{cell::LazyCell, time::Duration};
 
 use probe_common::index::TargetIndex;
 
@@ -12,7 +12,7 @@ use crate::{
     Headline, IncidentKind, IncidentScope, Pattern, Rule, ServiceFault,
     tracker::{
         due::{
-            emergencies,
+            deadlines, emergencies,
             facts::Facts,
             standing::Standing,
             waiting::{Need, Phase},
@@ -75,13 +75,15 @@ impl Latecomers {
         };
         members
             .retain(|&host| belongs_to(facts, open, host) && facts.known.reaches(headline, host));
-        let named: BTreeSet<_> = open.services.values().flatten().map(String::as_str).collect();
-        if !named.is_empty() && !named.contains(ServiceFault::PROBE) {
+        let named = &open.incident.services;
+        let is_named =
+            |name: &str| named.contains(name) || headline.service.as_deref() == Some(name);
+        let names_some =
+            headline.kind.is_of_services() && (headline.service.is_some() || !named.is_empty());
+        if names_some && !is_named(ServiceFault::PROBE) {
             members.retain(|&host| {
-                facts
-                    .clocks
-                    .unannounced_services(host)
-                    .all(|service| service == ServiceFault::PROBE || named.contains(service))
+                let mut owed = facts.clocks.owed_services(host);
+                owed.all(|service| **service == *ServiceFault::PROBE || is_named(service))
             });
         }
         members
@@ -90,15 +92,19 @@ impl Latecomers {
 
 fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool {
     let headline = open.headline();
-    let Some(candidate) = facts.waiting.get(host).filter(|_| open.member(host).is_none()) else {
+    let Some(candidate) = facts.waiting.get(host) else {
         return false;
     };
     // A firewall that rejects probes sends too few errors for all hosts behind it.
     let is_rejected = (headline.kind, candidate.topic.kind)
         == (IncidentKind::Down, IncidentKind::Zombie)
-        && facts.clocks.unannounced_services(host).any(|service| service == ServiceFault::PROBE);
+        && facts.clocks.owes(host, ServiceFault::PROBE);
+    let is_zombie_of_it = (headline.kind, candidate.topic.kind)
+        == (IncidentKind::Service, IncidentKind::Zombie)
+        && facts.clocks.is_zombie_of(host, &Topic::of(headline));
     // In a mass failure, most hosts end here, before anything else of them is read.
-    if !candidate.topic.matches(headline) && !is_rejected {
+    if !candidate.topic.matches(headline) && !is_rejected && !is_zombie_of_it || open.has_host(host)
+    {
         return false;
     }
     let past = facts.clocks.history(host).past;
@@ -152,6 +158,25 @@ pub fn failed_with(
     };
     let failed = facts.clocks.get(host).and_then(|state| state.failed);
     failed.is_none_or(|failed| failed <= opened + interval_of(facts.fleet, host) * intervals)
+        && (!headline.rule.is_at_deadline() || failed_with_first(facts, headline, opened, host))
+}
+
+/// Returns whether a host failed together with the first one of a page at a deadline, or was due
+/// at that page itself.
+fn failed_with_first(
+    facts: &Facts<'_>,
+    headline: &Headline,
+    opened: Clock,
+    host: TargetIndex,
+) -> bool {
+    let lead = Duration::from_millis(headline.opened.saturating_sub(headline.since));
+    let cutoff = opened.saturating_sub(lead) + interval_of(facts.fleet, host) * OUTAGE_INTERVALS;
+    let due = match headline.rule {
+        Rule::SharedCause => deadlines::shared_deadline(facts.known, host),
+        _ => facts.deadline(host).map(|(due, _)| due),
+    };
+    deadlines::failed_by(facts.known, host, cutoff, facts.clock)
+        || due.is_some_and(|due| due <= opened + CATCH_UP)
 }
 
 /// Returns whether a page reported the death of a host's parent. When a shard fails over, the

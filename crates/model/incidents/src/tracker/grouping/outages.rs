@@ -9,8 +9,8 @@ use super::{machines, scopes};
 use crate::{
     IncidentScope, Rule,
     tracker::{
-        due::{emergencies, facts::Facts, rules, waiting::Phase},
-        values::{Decision, Topic, class_of, group_of, interval_of, sort},
+        due::{deadlines, emergencies, facts::Facts, rules, waiting::Phase},
+        values::{Audience, Clock, Decision, Topic, class_of, group_of, interval_of, sort},
     },
 };
 
@@ -34,7 +34,16 @@ pub fn at_deadline(
         return Vec::new();
     }
     let fleet = facts.fleet;
-    let searched = rules::unannounced(facts, topic, Phase::Searched);
+    let cutoff_of = |hosts: &[TargetIndex]| {
+        let due_hosts = hosts.iter().copied().filter(|host| due.contains_key(host));
+        let has_backoff = due_hosts.clone().any(|host| due[&host] == Rule::Backoff);
+        deadlines::cutoff(facts.known, due_hosts)
+            .map(|end| if has_backoff { Clock::MAX } else { end })
+    };
+    let failed_by = |host, cutoff| deadlines::failed_by(facts.known, host, cutoff, facts.clock);
+    let mut searched = rules::unannounced(facts, topic, Phase::Searched);
+    let latest = cutoff_of(&searched).unwrap_or_default();
+    searched.retain(|&host| failed_by(host, latest));
     let spreading = facts.spreading();
     let mut zones = BTreeMap::new();
     let mut groups = BTreeMap::new();
@@ -68,18 +77,23 @@ pub fn at_deadline(
         let is_part_of_backoff = finding.hosts.len() < in_group(group).len()
             && groups.contains_key(group)
             && finding.hosts.iter().all(|&host| group_of(fleet, host) == group);
+        let (Some(cutoff), false) = (cutoff_of(&finding.hosts), is_part_of_backoff) else {
+            continue;
+        };
         // The others come along by rule 4, unless they would notify somebody else too early.
-        let is_due = |host: &TargetIndex| due.contains_key(host);
-        let mut audiences: Vec<_> = finding
-            .hosts
-            .iter()
-            .filter(|host| is_due(host))
-            .map(|&host| facts.known.audience(host))
-            .collect();
+        let is_due = |host: &&TargetIndex| due.contains_key(host);
+        let audience =
+            |&host: &TargetIndex| Audience { service: None, ..facts.known.audience(host) };
+        let mut audiences: Vec<_> = finding.hosts.iter().filter(is_due).map(audience).collect();
         audiences.dedup();
-        finding.hosts.retain(|&host| audiences.contains(&facts.known.audience(host)));
-        if !is_part_of_backoff && let Some(host) = finding.hosts.iter().find(|host| is_due(host)) {
-            decisions.push(Decision::of(due[host], topic, finding));
+        let found = finding.hosts.len();
+        finding.hosts.retain(|&host| failed_by(host, cutoff));
+        if finding.hosts.len() < found && machines::is_one(fleet, topic, &finding.hosts) {
+            continue;
+        }
+        finding.hosts.retain(|host| audiences.contains(&audience(host)));
+        if let Some(host) = finding.hosts.iter().find(is_due) {
+            decisions.push(Decision { cutoff, ..Decision::of(due[host], topic, finding) });
         }
     }
     for (group, mut hosts) in groups {
@@ -106,7 +120,8 @@ pub fn at_deadline(
             } else {
                 machines::scope(facts.fleet, &hosts)
             };
-            decisions.push(Decision::new(rule, topic, scope, hosts));
+            let cutoff = cutoff_of(&hosts).unwrap_or_default();
+            decisions.push(Decision { cutoff, ..Decision::new(rule, topic, scope, hosts) });
         }
     }
     decisions
@@ -122,7 +137,7 @@ fn shares_deadline(facts: &Facts<'_>, machine: &[TargetIndex], group: &[TargetIn
         other != host
             && facts.waiting.is_at(other, Phase::Searched)
             && facts.known.audience(other) == facts.known.audience(host)
-            && facts.deadlines.deadline(facts.known, other).is_some_and(|(due, _)| due <= soon)
+            && facts.deadline(other).is_some_and(|(due, _)| due <= soon)
     };
     machine.len() == 1
         && class_of(fleet, host).is_some_and(|class| !class.incident_after.is_zero())

@@ -13,7 +13,7 @@ use crate::{
     tracker::{
         compat::ELASTIC_HOSTS,
         due::{facts::Facts, waiting::Need},
-        values::{MemberId, OpenIncident, Topic, sort},
+        values::{OpenIncident, Subject, Topic, sort},
     },
 };
 
@@ -68,10 +68,10 @@ pub fn missing_members(
             );
             missing.replaced.extend(
                 open.is_some_and(|open| {
-                    open.members.contains_key(&MemberId::Key(key))
-                        && hosts.iter().any(|&host| {
-                            open.member(host).is_some() || missing.listed.contains(&host)
-                        })
+                    open.has(Subject::Key(key))
+                        && hosts
+                            .iter()
+                            .any(|&host| open.has_host(host) || missing.listed.contains(&host))
                 })
                 .then_some(key),
             );
@@ -83,18 +83,17 @@ pub fn missing_members(
     }
     let mut lacks_group = false;
     if let Some(open) = open {
-        missing.listed.retain(|&host| open.member(host).is_none());
-        missing.unlisted.retain(|&key| !open.members.contains_key(&MemberId::Key(key)));
+        missing.listed.retain(|&host| !open.has_host(host));
+        missing.unlisted.retain(|&key| !open.has(Subject::Key(key)));
         let twins = possible_twins(facts, open, &missing);
         // Rules select by group, and a twin may be another host after all.
         let mut groups = missing.sources.iter().flat_map(|theirs| &theirs.groups);
         lacks_group = twins > 0 && groups.any(|group| !open.incident.groups.contains(group));
         missing.unlisted.truncate(missing.unlisted.len().saturating_sub(twins));
-        let unnamed = open
-            .members
-            .range(MemberId::Key(0)..)
-            .filter(|(_, member)| member.is_affected && !named.contains(&member.key));
-        missing.replaced.extend(unnamed.map(|(_, member)| member.key).take(missing.unlisted.len()));
+        let unnamed = open.members().filter(|member| {
+            matches!(member.subject, Subject::Key(key) if member.is_affected && !named.contains(&key))
+        });
+        missing.replaced.extend(unnamed.map(|member| member.key).take(missing.unlisted.len()));
     }
     sort(&mut missing.listed);
     let changes = missing.listed.len() + missing.unlisted.len() + missing.replaced.len();

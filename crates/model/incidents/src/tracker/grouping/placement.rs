@@ -6,11 +6,13 @@
 
 use std::collections::BTreeMap;
 
+use probe_common::index::TargetIndex;
+
 use super::{Placement, by_site, draft, limit, machines, scopes, total, unwatched, whole_groups};
 use crate::{
     Headline, IncidentKind, IncidentScope, Pattern, Rule,
     tracker::{
-        due::{facts::Facts, rules, standing::Standing},
+        due::{deadlines, facts::Facts, rules, standing::Standing},
         values::{Decision, OpenIncident, Topic, sort},
     },
 };
@@ -53,6 +55,7 @@ pub fn by_owner(facts: &Facts<'_>, decision: &Decision) -> Vec<Decision> {
         removed,
         groups,
         elsewhere: decision.elsewhere,
+        cutoff: decision.cutoff,
         ..Decision::new(decision.rule, &decision.topic, decision.scope.clone(), hosts)
     };
     by_owner.into_values().map(part).collect()
@@ -71,6 +74,10 @@ pub fn place(
     }
     if !part.groups.is_empty() {
         return whole_groups::place(facts, part, has_room);
+    }
+    let is_zombie = |&host: &TargetIndex| facts.clocks.topic(host) == Some(Topic::ZOMBIE);
+    if part.topic.kind == IncidentKind::Service && part.hosts.iter().all(is_zombie) {
+        part.topic = Topic::ZOMBIE;
     }
     // The owner of a dead parent may have no host in the scope behind it.
     if part.hosts.len() < whole.hosts.len()
@@ -96,9 +103,12 @@ pub fn place(
     if part.topic.kind.is_outage() && draft.pattern == Pattern::Outage {
         if !part.is_single() {
             // Rule 4.
-            let others = facts.waiting.select(&part.topic, |other| {
-                other.since.is_some() && other.is_unannounced(facts.clock)
-            });
+            let mut others =
+                facts.waiting.select_with_zombies(facts.clocks, &part.topic, |other| {
+                    other.since.is_some() && other.is_unannounced(facts.clock)
+                });
+            others
+                .retain(|&host| deadlines::failed_by(facts.known, host, part.cutoff, facts.clock));
             part.hosts.extend(scopes::within(facts, &draft, &others));
             // Each overflow takes over the previous one, which bounds their number.
             let previous = same_scope(facts, &draft, |earlier| {

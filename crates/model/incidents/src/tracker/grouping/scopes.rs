@@ -118,6 +118,15 @@ pub fn by_symptom(
         let topic = facts.clocks.topic(host).unwrap_or(Topic::DOWN);
         topics.entry(topic).or_insert_with(Vec::new).push(host);
     }
+    // The page of a service takes along the zombies that lack it.
+    let mut zombies = topics.remove(&Topic::ZOMBIE).unwrap_or_default();
+    for (topic, hosts) in &mut topics {
+        hosts.extend(zombies.extract_if(.., |&mut host| facts.clocks.is_zombie_of(host, topic)));
+        sort(hosts);
+    }
+    if !zombies.is_empty() {
+        topics.insert(Topic::ZOMBIE, zombies);
+    }
     if topics.is_empty() {
         topics.insert(Topic::DOWN, Vec::new());
     }

@@ -19,8 +19,7 @@ use crate::{
         },
         thresholds::NONE_UP,
         values::{
-            Clock, Decision, Downtime, MemberId, OpenIncident, Recipient, SEVERAL_GROUPS,
-            ShortGroup, Topic,
+            Clock, Decision, Downtime, OpenIncident, Recipient, SEVERAL_GROUPS, ShortGroup, Topic,
         },
     },
 };
@@ -154,9 +153,8 @@ pub fn place(facts: &Facts<'_>, mut decision: Decision, has_room: bool) -> (Plac
             });
         }
     }
-    let has_any = |open: &&OpenIncident| {
-        decision.groups.iter().any(|group| open.members.contains_key(&MemberId::Key(group.key)))
-    };
+    let has_any =
+        |open: &&OpenIncident| decision.groups.iter().any(|group| open.row(group.key).is_some());
     let mut draft = headline(facts, &decision.groups, has_room);
     draft.absorbs = earlier.filter(has_any).map(|open| open.headline().id.clone()).collect();
     (Placement::Open(draft.into()), decision)

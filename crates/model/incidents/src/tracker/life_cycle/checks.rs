@@ -79,25 +79,27 @@ fn of_member(
         return None;
     }
     let is_flapping = open.headline().kind == IncidentKind::Flapping;
-    let named = match open.incident.crash_loop.as_ref().filter(|_| is_flapping) {
-        Some(crashes) => std::slice::from_ref(&crashes.service),
-        None => open.services_of(open.member(host)?),
+    let named: Vec<_> = match open.incident.crash_loop.as_ref().filter(|_| is_flapping) {
+        Some(crashes) => vec![&*crashes.service],
+        None => open.services_of(host).collect(),
     };
     let has_page = |name: &str| {
         let service = clocks.get(host).and_then(|state| state.services.get(name));
-        service.is_some_and(ServiceClock::has_page)
+        service.is_some_and(ServiceClock::is_covered)
     };
     let mut checks = step.view.failed_checks(host)?;
-    if named.iter().all(|name| name == ServiceFault::PROBE) {
+    if let Some(service) = &open.headline().service {
+        checks.retain(|check| *check.service == **service);
+    } else if named.iter().all(|&name| name == ServiceFault::PROBE) {
         checks.retain(|check| !has_page(&check.service));
     } else {
-        checks.retain(|check| named.iter().any(|name| **name == *check.service));
+        checks.retain(|check| named.contains(&&*check.service));
     }
     Some(checks)
 }
 
 fn read(step: &Step<'_>, open: &mut OpenIncident, clocks: &Clocks, clock: Clock, watching: Clock) {
-    let sample = open.affected().step_by(open.members.len() / SAMPLE + 1);
+    let sample = open.affected().step_by(open.members().count() / SAMPLE + 1);
     let found: Vec<_> = sample.filter_map(|host| of_member(step, open, clocks, host)).collect();
     let has_dead = !found.is_empty();
     let without_reason = found.iter().filter(|checks| checks.is_empty()).count();

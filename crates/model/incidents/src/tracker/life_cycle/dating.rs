@@ -80,7 +80,7 @@ fn date_end(step: &Step<'_>, open: &mut OpenIncident) {
         // The last few hosts have too few pings to show when the loss ended.
         incident.members.iter().filter_map(|id| fleet.find(id)).collect()
     } else {
-        let affected = open.members.values().filter(|member| member.is_affected);
+        let affected = open.members().filter(|member| member.is_affected);
         let affected: HashSet<_> = affected.map(|member| member.key).collect();
         let recovered = incident.keys.iter().filter(|key| !affected.contains(*key));
         recovered.filter_map(|&key| fleet.find_key(key)).collect()

@@ -16,7 +16,7 @@ use crate::{
             LOSS_FACTOR, MAX_NAMES, MAX_SUCCESSORS, MIN_SAMPLE_OF_SITE, MIN_SHARED_HOSTS,
             MIN_STANDARD_ERRORS, SAMPLE_OF_SITES, UNEVEN_INTERVALS,
         },
-        values::{Claim, Clock, OpenIncident, Sites, Step, class_of, has, interval_of},
+        values::{Clock, OpenIncident, Row, Sites, Step, class_of, has, interval_of},
     },
 };
 
@@ -27,8 +27,7 @@ pub fn measure(step: &Step<'_>, open: &mut OpenIncident) {
     let headline = open.headline();
     if members.is_empty() {
         // Sites that wait for their next incident still suffer.
-        let is_waiting =
-            open.hosts().any(|(_, member)| member.is_affected && member.claim.is_leaving());
+        let is_waiting = open.rows.values().any(|row| row.is_affected() && row.state.is_owed());
         if open.recovered.is_some() && !is_waiting && !open.incident.worst_sites.is_empty() {
             open.edit().worst_sites.clear();
             open.edit().worst_site.clear();
@@ -82,9 +81,10 @@ fn measured_members(step: &Step<'_>, open: &OpenIncident) -> Vec<TargetIndex> {
     if open.recovered.is_none() {
         return open.affected().collect();
     }
+    let is_counted = |row: &Row| row.is_failing() && row.state.is_covered();
     if open.headline().kind == IncidentKind::Loss {
         let lossy = step.view.lossy_scopes().iter().filter_map(|scope| {
-            let members = open.among(scope).into_iter().filter(|entry| entry.1 == Claim::Explains);
+            let members = open.among(scope).into_iter().filter(|(.., row)| is_counted(row));
             Some(members.map(|entry| entry.0).collect::<Vec<_>>())
                 .filter(|hosts| hosts.len() >= MIN_SHARED_HOSTS as usize)
         });
@@ -93,9 +93,7 @@ fn measured_members(step: &Step<'_>, open: &OpenIncident) -> Vec<TargetIndex> {
     let Some(sites) = Sites::of(step, open) else {
         return Vec::new();
     };
-    let is_failing =
-        |&host: &TargetIndex| open.member(host).is_some_and(|member| member.was_failing);
-    let mut parts = sites.divide(open.affected().filter(is_failing));
+    let mut parts = sites.divide(open.hosts_with(is_counted));
     parts.retain(|site, hosts| {
         site.is_some_and(|domain| 2 * hosts.len() as u32 > sites.domains.all[domain].size)
     });
@@ -145,8 +143,8 @@ pub fn note_crash_loop(step: &Step<'_>, open: &mut OpenIncident, members: &[Targ
             let names = step.view.cause(host).map(|cause| cause.facts().names);
             names.is_some_and(|names| names.iter().any(|name| **name == *crashes.service))
         };
-        let named = open.member(host).map_or(&[][..], |member| open.services_of(member));
-        let is_named = named.is_empty() || named.contains(&crashes.service);
+        let named: Vec<_> = open.services_of(host).collect();
+        let is_named = named.is_empty() || named.contains(&&*crashes.service);
         (is_named && (!is_of_one_host || is_dead())).then_some(crashes)
     });
     let mut loops: Vec<_> = loops.collect();

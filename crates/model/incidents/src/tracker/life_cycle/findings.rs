@@ -9,11 +9,11 @@ use std::{
 use heartprobe_fleet::{Fleet, TargetId};
 use probe_common::siphash::identity;
 
-use super::{ledger::Ledger, recovery};
+use super::{ledger::Ledger, members, table};
 use crate::{
     Finding, Headline, IncidentKind, IncidentScope, Severity,
     text::number,
-    tracker::values::{Changes, Clock, MemberId, OpenIncident, Status, Step},
+    tracker::values::{Changes, Clock, FaultId, OpenIncident, Reading, Row, State, Step, Subject},
 };
 
 /// A fault on this many hosts has a common cause.
@@ -107,7 +107,7 @@ pub fn open_unwatched(step: &Step<'_>, ledger: &mut Ledger) -> Changes {
 /// severity.
 fn review(step: &Step<'_>, ledger: &mut Ledger, failing: &Failing<'_>) -> HashMap<u64, Severity> {
     // Reports that this monitor missed while it was stopped have not arrived from the others yet.
-    let absent = ledger.delay.map_or(Status::Unclear, |_| Status::Well);
+    let absent = ledger.delay.map_or(Reading::Hidden, |_| Reading::Works);
     let now = (ledger.clock, step.time);
     let mut members = HashMap::new();
     for open in &mut ledger.open {
@@ -117,17 +117,21 @@ fn review(step: &Step<'_>, ledger: &mut Ledger, failing: &Failing<'_>) -> HashMa
             // A fault in a file that is unread or lost has not recovered.
             let is_unknown = Some(open.headline().opened) < step.view.lacks_findings_before(kind);
             let is_lost = step.view.has_lost_findings(kind) && ledger.delay.is_some();
-            recovery::refresh(open, now, Duration::ZERO, |_, member| {
-                match failing.get(&member.key) {
-                    Some(finding) if has_reached(finding, severity) => Status::Failing,
-                    _ if !is_unknown || member.was_failing => absent,
-                    _ if is_lost => Status::Withdrawn,
-                    _ => Status::Unclear,
-                }
-            });
+            table::refresh(
+                open,
+                now,
+                Duration::ZERO,
+                |_| Some(now.0),
+                |_, _, row| match failing.get(&row.key) {
+                    Some(finding) if has_reached(finding, severity) => Reading::Fails,
+                    _ if !is_unknown || row.is_failing() => absent,
+                    _ if is_lost => Reading::Withdrawn,
+                    _ => Reading::Hidden,
+                },
+            );
             describe(open, failing, step.view.fleet());
-            for member in open.members.values() {
-                let highest = members.entry(member.key).or_insert(severity);
+            for row in open.rows.values().filter(|row| !row.state.is_owed()) {
+                let highest = members.entry(row.key).or_insert(severity);
                 *highest = severity.max(*highest);
             }
         }
@@ -144,8 +148,7 @@ fn has_reached(finding: &Finding, severity: Severity) -> bool {
 type Failing<'a> = BTreeMap<u64, &'a Finding>;
 
 fn findings_of<'a>(open: &OpenIncident, failing: &Failing<'a>) -> Vec<&'a Finding> {
-    let members = open.members.values();
-    members.filter_map(|member| failing.get(&member.key).copied()).collect()
+    open.members().filter_map(|member| failing.get(&member.key).copied()).collect()
 }
 
 /// Sets the text of an incident. That of many hosts keeps its peak, which is the figure for the
@@ -219,9 +222,12 @@ impl<'b> Intake<'_, 'b> {
             |headline: &Headline| headline.scope == scope && headline.severity >= first.severity;
         let is_live = |open: &OpenIncident| {
             let is_recent = |last: Clock| clock.saturating_sub(last) <= WAVE;
-            // Once most have recovered, the page covers only a relapse.
+            // Once most have recovered, the page covers only a relapse, until that has lasted.
             let is_most = 2 * (open.count() + findings.len() as u32) > open.incident.peak;
-            is_most && !open.wave.is_absorbed && open.wave.last_arrival.is_some_and(is_recent)
+            is_most
+                && !open.wave.is_absorbed
+                && open.wave.last_arrival.is_some_and(is_recent)
+                && open.rows.values().all(|row| !row.state.is_owed())
         };
         let live = self.ledger.open.iter().rposition(|open| fits(open.headline()) && is_live(open));
         if let Some(at) = self.ledger.adopt(fits).or(live) {
@@ -349,11 +355,26 @@ impl<'b> Intake<'_, 'b> {
 
     fn join(&mut self, at: usize, findings: &[&Finding]) {
         let clock = self.ledger.clock;
+        let successor = self.ledger.open[at].incident.clone();
+        for finding in findings {
+            let id = FaultId::of(Subject::Key(key(finding.kind, &finding.id)));
+            for earlier in &mut self.ledger.open {
+                if earlier.rows.get(&id).is_some_and(|row| row.state.is_owed()) {
+                    members::hand_over(earlier, &id, &successor.headline);
+                }
+            }
+        }
         let open = &mut self.ledger.open[at];
+        let mut relapse = open.rows.values().find_map(|row| row.state.excused_until());
+        if open.recovered.is_some() {
+            relapse.get_or_insert(clock + self.step.settings.resolve_after);
+        }
+        let state = relapse.map_or(State::Told, |until| State::Excused { until });
         for finding in findings {
             let key = key(finding.kind, &finding.id);
             self.waiting.remove(&key);
-            let is_new = open.add(MemberId::Key(key), key, clock);
+            let row = Row { state, ..Row::new(key) };
+            let is_new = open.insert(FaultId::of(Subject::Key(key)), row, clock);
             let labels = finding.labels.iter().map(|(name, value)| (&**name, &**value));
             let group = finding.labels.get("group").map(String::as_str);
             let incident = open.edit();

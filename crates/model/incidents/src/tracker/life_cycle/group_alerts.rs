@@ -1,11 +1,11 @@
 //! Reviews the incidents whose members are whole groups.
 
-use std::{cell::LazyCell, sync::Arc, time::Duration};
+use std::{cell::LazyCell, sync::Arc};
 
 use foldhash::HashSet;
 use heartprobe_fleet::Group;
 
-use super::{ledger::Ledger, members, release};
+use super::{ledger::Ledger, members, table};
 use crate::{
     Headline, SharedMembers,
     register::RETENTION,
@@ -15,7 +15,7 @@ use crate::{
             groups::{self, Groups, Shortage},
             shortages,
         },
-        values::{MemberId, SEVERAL_GROUPS, Status, Step},
+        values::{FaultId, Reading, Row, SEVERAL_GROUPS, Step},
     },
 };
 
@@ -34,7 +34,7 @@ pub fn follow_peers(groups: &Groups, step: &Step<'_>, ledger: &mut Ledger) {
 fn add_named(groups: &Groups, step: &Step<'_>, ledger: &mut Ledger, at: usize) {
     let open = &mut ledger.open[at];
     let mut new = named(groups, step, open.headline(), open.is_new);
-    new.retain(|shortage| !open.members.contains_key(&MemberId::Key(shortage.key)));
+    new.retain(|shortage| open.row(shortage.key).is_none());
     if !new.is_empty() {
         for theirs in step.view.members_elsewhere(&open.headline().id) {
             open.edit().note_labels(None, theirs.values.iter());
@@ -82,13 +82,13 @@ fn named<'a>(
 }
 
 /// Updates the incidents. That of one group counts the hosts that it lacks, and that of several
-/// counts the groups. Returns whether a group has left its incident, and the released groups.
+/// counts the groups. Returns whether a group has lost its cover, and the released groups.
 pub fn review(
     groups: &Groups,
     census: &Census,
     step: &Step<'_>,
     ledger: &mut Ledger,
-) -> (bool, Vec<MemberId>) {
+) -> (bool, Vec<FaultId>) {
     let needing_hosts = LazyCell::new(|| {
         let all = step.view.fleet().groups.iter();
         all.filter(|group| !group.gone && groups::needed(group) > 0)
@@ -99,7 +99,9 @@ pub fn review(
     let mut has_left = false;
     let mut released = Vec::new();
     for open in ledger.open.iter_mut().filter(|open| open.headline().short_group().is_some()) {
-        let before = open.members.len();
+        let is_covered = |row: &Row| row.state.is_covered();
+        let before = open.count_with(is_covered);
+        let rows = open.rows.len();
         // An end here would end the page for a group that only other monitors find short.
         let is_foreign =
             |name: &String| name != SEVERAL_GROUPS && !groups.short.contains_key(&Group::key(name));
@@ -111,21 +113,21 @@ pub fn review(
                 .any(|theirs| theirs.groups.iter().any(is_foreign));
         let linger = if is_needed { RETENTION } else { step.settings.resolve_after };
         // A group is short without a verdict to wait for.
-        let age = |_| Some(Duration::ZERO);
-        let refreshed = release::refresh(open, now, linger, age, |_, member| {
-            match groups.short.get(&member.key) {
+        let verdict = |_: &FaultId| Some(now.0);
+        let refreshed = table::refresh(open, now, linger, verdict, |_, _, row| {
+            match groups.short.get(&row.key) {
                 Some(shortage)
                     if shortage.due.is_some()
                         && !step.view.excuses(shortage.key, &shortage.labels) =>
                 {
-                    Status::Failing
+                    Reading::Fails
                 }
-                None if needing_hosts.contains(&member.key) => Status::Well,
-                _ => Status::Withdrawn,
+                None if needing_hosts.contains(&row.key) => Reading::Works,
+                _ => Reading::Withdrawn,
             }
         });
         released.extend(refreshed.released);
-        has_left |= open.members.len() < before;
+        has_left |= open.count_with(is_covered) < before || open.rows.len() < rows;
         let short = groups.failing_in(open);
         let is_lone = !open.has_several_groups();
         if let Some(first) = short.first() {

@@ -8,7 +8,7 @@ use std::{
 
 use probe_common::index::TargetIndex;
 
-use super::{recovery, remainder};
+use super::{remainder, table};
 use crate::{
     Headline, Incident, Milestone, Pattern, summary_label,
     text::{self, Locale},
@@ -310,13 +310,17 @@ fn supersedes(peer: &Headline, own: &Headline) -> bool {
 
 /// Updates what readers see.
 fn show_changes(open: &mut OpenIncident, clock: Clock, time: u64, locale: &Locale) {
-    recovery::note_recovery(open, clock);
+    table::note_recovery(open, clock);
     // If the wall clock was set back, it must not recover before it began.
     let affected = open.count();
     let time = time.max(open.headline().opened);
     if open.paged == 0 {
         open.paged = affected;
     }
+    let keys = match open.headline().pattern {
+        Pattern::Restarts => Arc::default(),
+        _ => open.members().filter(|member| member.is_affected).map(|member| member.key).collect(),
+    };
     let incident = Arc::make_mut(&mut open.incident);
     if affected != incident.affected {
         incident.affected = affected;
@@ -333,14 +337,7 @@ fn show_changes(open: &mut OpenIncident, clock: Clock, time: u64, locale: &Local
     if open.recovered.is_none() || incident.headline.pattern == Pattern::Restarts {
         incident.eased = None;
     }
-    for service in open.services.values().flatten() {
-        if !incident.services.contains(service) {
-            incident.services.insert(service.clone());
-        }
-    }
-    let keys = open.members.values().filter(|member| member.is_affected);
-    let keys = keys.filter(|_| incident.headline.pattern != Pattern::Restarts);
-    incident.keys = keys.map(|member| member.key).collect();
+    incident.keys = keys;
     locale.describe(incident, &open.detail, time);
     open.is_changed = false;
     open.shared = None;

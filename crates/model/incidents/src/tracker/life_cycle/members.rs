@@ -1,71 +1,130 @@
-//! Moves hosts into incidents, and from one incident to the next.
+//! Gives incidents their rows, and moves rows from one incident to the next.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
-use foldhash::HashMap;
 use heartprobe_fleet::{Fleet, Group};
 use probe_common::index::TargetIndex;
 
 use super::ledger::Ledger;
 use crate::{
-    Headline, IncidentKind, IncidentScope, Pattern,
+    Headline, IncidentKind, IncidentScope, Pattern, ServiceFault,
     tracker::{
         clocks::{Clocks, known::KnownHosts},
-        due::waiting::Waiting,
         grouping::{evidence::Background, peers::Missing},
         inventory::{Returns, change::FleetChange},
-        values::{Claim, Clock, Decision, MemberId, OpenIncident, REFERENCES, Step},
+        thresholds::{MAX_GATHER, PROBE_AFTERMATH},
+        values::{
+            Check, Clock, Decision, FaultId, OpenIncident, REFERENCES, Row, Step, Subject, Topic,
+        },
     },
 };
 
-/// Moves hosts into an incident, and out of those that they are leaving.
-pub fn join(
-    ledger: &mut Ledger,
-    at: usize,
-    known: KnownHosts<'_>,
-    waiting: &Waiting,
-    hosts: &[TargetIndex],
-) {
+/// Moves these sorted hosts into an incident, and out of those that they are leaving.
+pub fn join(ledger: &mut Ledger, at: usize, known: KnownHosts<'_>, hosts: &[TargetIndex]) {
     let fleet = known.fleet;
     let clock = ledger.clock;
     let open = &mut ledger.open[at];
-    let kind = open.headline().kind;
     open.wave.last_arrival = Some(clock);
     for &host in hosts {
-        let waiting_kind = waiting.get(host).map(|candidate| candidate.topic.kind);
-        open.add_host(fleet, host, waiting_kind == Some(IncidentKind::Zombie), clock);
-        if let Some(member) = open.member(host).filter(|_| kind == IncidentKind::Zombie) {
-            let named = known.clocks.unannounced_services(host).map(str::to_owned);
-            open.services.insert(member.key, named.collect());
+        let Some(target) = fleet.target(host) else {
+            continue;
+        };
+        let row = Row::new(fleet.key_of(target));
+        for check in checks_of(open, known, host) {
+            open.insert(FaultId { subject: Subject::Host(host), check }, row, clock);
         }
+        open.note_target(fleet, target);
     }
     let successor = open.incident.clone();
     let successor = &successor.headline;
-    for (number, open) in ledger.open.iter_mut().enumerate() {
-        if number == at || !open.has_any(hosts) {
-            continue;
-        }
-        let is_absorbed = successor.absorbs.contains(&open.headline().id);
-        let is_replaced = match open.headline().pattern {
+    for other in (0..ledger.open.len()).filter(|&other| other != at) {
+        let earlier = &ledger.open[other];
+        let is_absorbed = successor.absorbs.contains(&earlier.headline().id);
+        let is_replaced = match earlier.headline().pattern {
             // Tickets that are adopted together share their hosts, and neither succeeds the other.
             Pattern::NeverAnswered => is_absorbed || successor.pattern != Pattern::NeverAnswered,
             _ => is_absorbed && successor.scope == IncidentScope::Other,
         };
-        for (host, claim) in open.among(hosts) {
-            if claim.is_leaving() || is_replaced {
-                hand_over(open, MemberId::Host(host), successor);
+        let mut rows = earlier.among(hosts);
+        rows.retain(|(_, id, row)| {
+            let has_moved = || id.service().is_none() || ledger.open[at].rows.contains_key(id);
+            is_replaced || row.state.is_owed() && !row.is_hidden() && has_moved()
+        });
+        let rows: Vec<_> = rows.into_iter().map(|(_, id, row)| (id.clone(), *row)).collect();
+        for (id, row) in rows {
+            hand_over(&mut ledger.open[other], &id, successor);
+            // The overflow keeps each service in its state, so that a relapse keeps its deadline.
+            if is_replaced && (id.service().is_some() || row.state.excused_until().is_some()) {
+                ledger.open[at].insert(id, row, clock);
             }
         }
     }
 }
 
-/// Completes a new or adopted incident that has paged at `opened`, after its hosts have joined.
+/// Returns the checks of a host that an incident counts when the host joins it.
+fn checks_of(open: &OpenIncident, known: KnownHosts<'_>, host: TargetIndex) -> Vec<Check> {
+    let clocks = known.clocks;
+    let headline = open.headline();
+    let owed = clocks.owed_services(host);
+    let check = |name: &Arc<str>| Check::Service(name.clone());
+    let mut checks = Vec::new();
+    match (headline.kind, &headline.service) {
+        // A page takes along the other waiting faults of its hosts.
+        (IncidentKind::Service, Some(named)) => {
+            let was_waiting = |name: &str| {
+                let since = clocks.get(host).and_then(|state| state.services.get(name)?.since());
+                open.is_new && since.is_some_and(|since| since <= open.opened + MAX_GATHER)
+            };
+            let counted = owed.filter(|&name| {
+                **name == **named || open.incident.services.contains(&**name) || was_waiting(name)
+            });
+            checks.extend(counted.map(check));
+            if !clocks.owes(host, named) {
+                checks.push(Check::Service(named.as_str().into()));
+            }
+        }
+        (IncidentKind::Zombie, _) => checks.extend(owed.map(check)),
+        (IncidentKind::Down, _) if clocks.topic(host) == Some(Topic::ZOMBIE) => {
+            checks.push(Check::Symptom);
+            checks.extend(owed.filter(|&name| **name == *ServiceFault::PROBE).map(check));
+        }
+        _ => {}
+    }
+    if checks.is_empty() {
+        checks.push(Check::Symptom);
+    }
+    checks
+}
+
+/// Adds the dead services of these sorted zombies that belong to their page: those that fail soon
+/// after the probe, or all if another monitor or release has not said which it has named.
+pub fn add_services(open: &mut OpenIncident, clocks: &Clocks, hosts: &[TargetIndex], clock: Clock) {
+    let mut added = Vec::new();
+    for (host, id, row) in open.among(hosts) {
+        let Some(state) = clocks.get(host).filter(|state| state.has_symptom_of_services()) else {
+            continue;
+        };
+        let probe = state.services.get(ServiceFault::PROBE).and_then(|probe| probe.since());
+        let is_aftermath = probe.is_some_and(|since| clock < since + PROBE_AFTERMATH);
+        if id.service().is_none() || is_aftermath && row.state.is_covered() {
+            added.extend(state.services.dead().map(|name| (id.subject, name.clone(), *row)));
+        }
+    }
+    for (subject, name, row) in added {
+        open.rows.remove(&FaultId::of(subject));
+        let id = FaultId { subject, check: Check::Service(name) };
+        if !open.rows.contains_key(&id) {
+            open.insert(id, Row { reading: None, ..row }, clock);
+        }
+    }
+}
+
+/// Completes a new or adopted incident after its hosts have joined.
 pub fn complete(
     open: &mut OpenIncident,
     fleet: &Fleet,
     decision: &Decision,
     background: Background,
-    opened: Clock,
     clock: Clock,
 ) {
     let incident = open.edit();
@@ -76,14 +135,14 @@ pub fn complete(
         incident.evidence.parent = fleet.target(parent).map(|parent| fleet.id_of(parent));
         incident.evidence.behind = behind;
     }
-    open.opened = opened;
     open.paged = open.paged.max(decision.hosts.len() as u32);
     // A removed host and its silent replacement count once.
     let total = Some(open.headline().total as usize).filter(|&total| total > 0);
+    let mut count = open.members().count();
     for (key, host) in &decision.removed {
         let labels = host.labels.iter().map(|(name, value)| (&**name, &**value));
-        if total.is_none_or(|total| open.members.len() < total) {
-            open.add(MemberId::Key(*key), *key, clock);
+        if total.is_none_or(|total| count < total) {
+            count += usize::from(open.add(*key, clock));
         }
         open.edit().note_labels(Some(&host.id.group), labels);
         open.edit().name_member(|| host.id.clone());
@@ -93,10 +152,13 @@ pub fn complete(
 /// Adds the members that only other monitors list.
 pub fn add_unlisted(open: &mut OpenIncident, missing: &Missing, clock: Clock) {
     for &key in &missing.replaced {
-        open.members.remove(&MemberId::Key(key));
+        let ids: Vec<_> = open.rows_of(Subject::Key(key)).map(|(id, _)| id.clone()).collect();
+        for id in ids {
+            open.rows.remove(&id);
+        }
     }
     for &key in &missing.unlisted {
-        open.add(MemberId::Key(key), key, clock);
+        open.add(key, clock);
     }
     for theirs in &missing.sources {
         open.edit().groups.extend(theirs.groups.iter().cloned());
@@ -104,7 +166,8 @@ pub fn add_unlisted(open: &mut OpenIncident, missing: &Missing, clock: Clock) {
     }
 }
 
-/// Moves groups with their labels into an incident, and out of those that it absorbs.
+/// Moves groups with their labels into an incident, and out of those that it absorbs or in which
+/// they are owed.
 pub fn add_groups<'a>(
     ledger: &mut Ledger,
     at: usize,
@@ -116,21 +179,31 @@ pub fn add_groups<'a>(
     for (name, labels) in groups {
         let key = Group::key(name);
         let labels = labels.iter().chain(&successor.labels);
-        open.add(MemberId::Key(key), key, ledger.clock);
+        open.add(key, ledger.clock);
         open.edit().note_labels(Some(name), labels.map(|(name, value)| (&**name, &**value)));
-        added.push(MemberId::Key(key));
+        added.push(key);
     }
-    for earlier in (0..at).take_while(|_| !added.is_empty()) {
+    if added.is_empty() {
+        return;
+    }
+    for earlier in 0..at {
         let open = &mut ledger.open[earlier];
-        if successor.absorbs.contains(&open.headline().id) {
-            for &group in &added {
-                hand_over(open, group, &successor);
+        if open.headline().short_group().is_none() {
+            continue;
+        }
+        let is_absorbed = successor.absorbs.contains(&open.headline().id);
+        for &key in &added {
+            if is_absorbed || open.row(key).is_some_and(|row| row.state.is_owed()) {
+                hand_over(open, &FaultId::of(Subject::Key(key)), &successor);
             }
-            // Rules also select by the labels of hosts, which an overflow does not read again.
-            if open.count() == 0 && successor.short_group() == open.headline().short_group() {
-                let values = open.incident.values.clone();
-                ledger.open[at].edit().note_labels(None, values.iter());
-            }
+        }
+        // Rules also select by the labels of hosts, which an overflow does not read again.
+        if is_absorbed
+            && open.count() == 0
+            && successor.short_group() == open.headline().short_group()
+        {
+            let values = open.incident.values.clone();
+            ledger.open[at].edit().note_labels(None, values.iter());
         }
     }
 }
@@ -141,56 +214,18 @@ pub fn add_restarts(step: &Step<'_>, open: &mut OpenIncident, hosts: &[TargetInd
     open.wave.last_arrival = Some(clock);
     for target in hosts.iter().filter_map(|&host| fleet.target(host)) {
         let key = fleet.key_of(target);
-        open.edit().repeats += u32::from(open.add(MemberId::Key(key), key, clock));
+        open.edit().repeats += u32::from(open.add(key, clock));
         open.edit().repeated = step.time;
         open.note_target(fleet, target);
     }
 }
 
-/// Returns those of these sorted hosts that an incident counts, with its claim and its pattern.
-/// Takes explained hosts out of the incidents that they are leaving.
-pub fn claims(
-    ledger: &mut Ledger,
-    clocks: &Clocks,
-    hosts: &[TargetIndex],
-) -> HashMap<TargetIndex, (Claim, Pattern)> {
-    let mut explained = HashMap::default();
-    let mut leaving = Vec::new();
-    let mut claims = HashMap::default();
-    for (at, open) in ledger.open.iter().enumerate() {
-        if !open.has_any(hosts) {
-            continue;
-        }
-        for (host, claim) in open.among(hosts) {
-            if claim == Claim::Explains {
-                explained.insert(host, at);
-                claims.insert(host, (claim, open.headline().pattern));
-            } else if claim == Claim::StillDown {
-                claims.entry(host).or_insert((claim, Pattern::Outage));
-            }
-            leaving.extend(claim.is_leaving().then_some((host, at, claim)));
-        }
-    }
-    for (host, at, claim) in leaving {
-        let is_owed = clocks.unannounced_services(host).next().is_some();
-        // The incident of another service does not explain the one that stays down.
-        if is_owed && claim == Claim::StillDown {
-            claims.insert(host, (claim, Pattern::Outage));
-        }
-        if let Some(&other) = explained.get(&host).filter(|_| !is_owed) {
-            let successor = ledger.open[other].incident.clone();
-            hand_over(&mut ledger.open[at], MemberId::Host(host), &successor.headline);
-        }
-    }
-    claims
-}
-
-/// Removes a member that now belongs to `successor`.
-pub fn hand_over(open: &mut OpenIncident, subject: MemberId, successor: &Headline) {
-    let member = open.members.remove(&subject);
+/// Removes a row that now belongs to `successor`.
+pub fn hand_over(open: &mut OpenIncident, id: &FaultId, successor: &Headline) {
+    let row = open.rows.remove(id);
     open.is_changed = true;
-    // The later failure of a member that had recovered does not continue this incident.
-    if member.is_some_and(|member| !member.is_affected) {
+    // The later failure of a subject that had recovered does not continue this incident.
+    if row.is_some_and(|row| !row.is_affected()) {
         return;
     }
     let successors = &mut open.edit().successors;
@@ -201,14 +236,15 @@ pub fn hand_over(open: &mut OpenIncident, subject: MemberId, successor: &Headlin
 
 /// Takes the hosts that a broken path explains out of the incidents that they are leaving.
 pub fn release(ledger: &mut Ledger, covered: &[TargetIndex]) {
-    if !covered.is_empty() {
-        for open in &mut ledger.open {
-            for (host, claim) in open.among(covered) {
-                if claim.is_leaving() {
-                    open.members.remove(&MemberId::Host(host));
-                    open.is_changed = true;
-                }
-            }
+    if covered.is_empty() {
+        return;
+    }
+    for open in &mut ledger.open {
+        let owed = open.among(covered).into_iter().filter(|(.., row)| row.state.is_owed());
+        let ids: Vec<_> = owed.map(|(_, id, _)| id.clone()).collect();
+        for id in ids {
+            open.rows.remove(&id);
+            open.is_changed = true;
         }
     }
 }
@@ -243,26 +279,20 @@ fn renumber(
         return;
     }
     open.shared = None;
-    let stays = |subject| matches!(subject, MemberId::Host(host) if follow(host) == Some(host));
-    let moved = open.members.extract_if(.., |&subject, _| !stays(subject));
-    for (subject, mut member) in moved.collect::<Vec<_>>() {
-        let kept = match subject {
-            MemberId::Host(host) => follow(host),
-            MemberId::Key(_) => None,
-        };
-        let found = kept.map_or_else(|| find(member.key), |_| None);
+    let stays = |id: &FaultId| id.host().is_some_and(|host| follow(host) == Some(host));
+    let moved = open.rows.extract_if(.., |id, _| !stays(id));
+    for (id, mut row) in moved.collect::<Vec<_>>() {
+        let kept = id.host().and_then(&follow);
+        let found = kept.map_or_else(|| find(row.key), |_| None);
         if let Some(target) = found.and_then(|host| fleet.target(host))
             && let key = fleet.key_of(target)
-            && key != member.key
+            && key != row.key
         {
-            open.edit().members.retain(|id| id.key() != member.key);
+            open.edit().members.retain(|id| id.key() != row.key);
             open.note_target(fleet, target);
-            if let Some(named) = open.services.remove(&member.key) {
-                open.services.insert(key, named);
-            }
-            member.key = key;
+            row.key = key;
         }
-        let subject = kept.or(found).map_or(MemberId::Key(member.key), MemberId::Host);
-        open.members.insert(subject, member);
+        let subject = kept.or(found).map_or(Subject::Key(row.key), Subject::Host);
+        open.rows.insert(FaultId { subject, ..id }, row);
     }
 }

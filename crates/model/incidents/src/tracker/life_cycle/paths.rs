@@ -8,20 +8,19 @@ use std::{
 
 use probe_common::index::TargetIndex;
 
-use super::{ledger::Ledger, members, monitors, recovery};
+use super::{ledger::Ledger, members, monitors, table};
 use crate::{
     BrokenPath, Headline, Incident, IncidentKind, IncidentScope, Measurement, MeshFindings,
     MeshScope, Pattern, Severity,
     tracker::{
         clocks::Clocks,
         due::waiting::Waiting,
-        values::{Clock, MemberId, OpenIncident, Status, Step},
+        values::{Clock, FaultId, OpenIncident, Reading, Step, Subject},
     },
 };
 
-/// The key of the only member of a path's incident.
+/// The key of the only row of a path's incident.
 pub const KEY: u64 = 0;
-const PATH: MemberId = MemberId::Key(KEY);
 
 /// A lossy path explains hosts at its ends that lose up to this many times as much, because the
 /// monitor's pings take only one of its routes.
@@ -147,15 +146,15 @@ impl Paths {
         if self.with_symptoms.contains(&headline.id) {
             linger = linger.max(AFTERMATH);
         }
-        let status = match path {
+        let reading = match path {
             Some(path) => {
                 show(open, path);
-                Status::Failing
+                Reading::Fails
             }
-            None if is_measured => Status::Well,
-            None => Status::Unclear,
+            None if is_measured => Reading::Works,
+            None => Reading::Hidden,
         };
-        recovery::refresh(open, now, linger, |_, _| status);
+        table::refresh(open, now, linger, |_| Some(now.0), |_, _, _| reading);
     }
 }
 
@@ -171,13 +170,15 @@ fn show(open: &mut OpenIncident, path: &BrokenPath) {
     }
 }
 
+/// Returns the incident that covers a path, or would cover its relapse.
 fn open_about<'a>(
     ledger: &'a Ledger,
     kind: IncidentKind,
     scope: &MeshScope,
 ) -> Option<&'a Headline> {
-    let mut open = ledger.open.iter().map(OpenIncident::headline);
-    open.find(|headline| is_about(headline, kind, scope))
+    let covering =
+        ledger.open.iter().filter(|open| open.row(KEY).is_some_and(|row| !row.state.is_owed()));
+    covering.map(OpenIncident::headline).find(|headline| is_about(headline, kind, scope))
 }
 
 fn needs_incident(path: &BrokenPath, step: &Step<'_>, ledger: &Ledger) -> bool {
@@ -200,7 +201,7 @@ fn is_new_and_explained(
 }
 
 /// Opens the incident of a path, if that is `due` or another monitor has one. It replaces a less
-/// urgent one.
+/// urgent one, or one whose relapse has lasted.
 fn open_new(
     path: &BrokenPath,
     pattern: Pattern,
@@ -212,21 +213,26 @@ fn open_new(
         return false;
     };
     incident.headline.pattern = pattern;
-    let at = match ledger.adopt(|offer| offer.is_alike(&incident.headline)) {
+    let draft = &incident.headline;
+    let fits = |offer: &Headline| {
+        is_about(offer, path.kind, &path.scope)
+            && (offer.severity, offer.pattern) == (draft.severity, pattern)
+    };
+    let at = match ledger.adopt(fits) {
         Some(at) => at,
-        None if ledger.is_due(due) => ledger.create(incident.headline.clone()),
+        None if ledger.is_due(due) => ledger.create_distinct(draft.clone()),
         None => return false,
     };
     let clock = ledger.clock;
     let headline = ledger.open[at].headline().clone();
     for earlier in &mut ledger.open[..at] {
         if is_about(earlier.headline(), path.kind, &path.scope) {
-            members::hand_over(earlier, PATH, &headline);
+            members::hand_over(earlier, &FaultId::of(Subject::Key(KEY)), &headline);
         }
     }
     let open = &mut ledger.open[at];
     *open.edit() = Incident { headline, ..incident };
-    open.add(PATH, KEY, clock);
+    open.add(KEY, clock);
     show(open, path);
     true
 }

@@ -1,14 +1,20 @@
-//! Reviews an open incident of hosts: how its members are doing, and which of them need another
+//! Reviews an open incident of hosts: how its rows are doing, and which of them need another
 //! incident.
 //!
-//! Once half of the hosts have been well for `resolve_after`, smaller incidents take over the
-//! rest. Only changes and timers cause a review, so `replay` can skip idle time.
+//! Only changes and timers cause a review, so `replay` can skip idle time.
 
 use std::time::Duration;
 
 use probe_common::index::TargetIndex;
 
-use super::{figures, ledger::Ledger, recovery, release, sharing::PeerStatus, status};
+use super::{
+    figures,
+    ledger::Ledger,
+    members,
+    readings::Reader,
+    sharing::PeerReadings,
+    table::{self, Refreshed},
+};
 use crate::{
     IncidentKind, Pattern, Rule,
     tracker::{
@@ -17,18 +23,21 @@ use crate::{
         thresholds::{
             BACKOFF_QUIET, MAX_GATHER, MAX_NAMES, MAX_TRACED, MEASURED_PER_SECOND, TRACE_TIME,
         },
-        values::{Claim, Clock, MemberId, OpenIncident, Status, Step, class_of, has},
+        values::{
+            Clock, FaultId, OpenIncident, Reading, Relapse, Review, Row, State, Step, class_of,
+            has, sort,
+        },
     },
 };
 
 #[derive(Default)]
 pub struct Reviewed {
-    /// The members whose need for an incident may have changed.
+    /// The hosts whose need for an incident may have changed.
     pub hosts: Vec<TargetIndex>,
     /// The hosts of each incident that has just said that they flap.
     pub flaps: Vec<Vec<TargetIndex>>,
-    /// The members that have just worked again, by the position of their incident.
-    pub released: Vec<(usize, Vec<MemberId>)>,
+    /// The outages that have just ended, by the kind of their page.
+    pub released: Vec<(IncidentKind, Vec<FaultId>)>,
 }
 
 /// Reviews the incidents that a changed host or a timer concerns.
@@ -40,19 +49,23 @@ pub fn incidents(
     readings: &Readings,
 ) -> Reviewed {
     let clock = ledger.clock;
+    let reader = Reader { step, known, groups, clock };
     let Readings { changed, up } = readings;
     let mut reviewed = Reviewed::default();
-    for (at, open) in ledger.open.iter_mut().enumerate() {
+    for open in &mut ledger.open {
         let is_due = open.next_review.is_some_and(|due| due <= clock);
         // A new host can already be a member, if a peer has named it.
         let has_news = || open.has_any(changed) || open.has_any(up);
         if open.headline().is_of_hosts() && (is_due || has_news()) {
-            let refreshed = update_members(known, groups, step, open, changed, clock);
+            let refreshed = read_rows(reader, open, changed);
             reviewed.hosts.extend(refreshed.touched);
-            reviewed.released.push((at, refreshed.released));
+            if open.headline().is_outage_of_hosts() {
+                reviewed.released.push((open.headline().kind, refreshed.released));
+            }
             if open.headline().pattern == Pattern::Outage {
                 reviewed.flaps.extend(count_repeats(known.clocks, open, step.time));
-                reviewed.hosts.extend(mark_leaving(known, step, open, clock));
+                reviewed.hosts.extend(mark_remainder(reader, open));
+                update_figures(step, open, clock);
             }
         }
         note_trace(step, open, clock);
@@ -62,118 +75,121 @@ pub fn incidents(
 
 /// The conditions and settings of all but the sorted `changed` hosts must be those of the last
 /// review.
-fn update_members(
-    known: KnownHosts<'_>,
-    groups: &Groups,
-    step: &Step<'_>,
-    open: &mut OpenIncident,
-    changed: &[TargetIndex],
-    clock: Clock,
-) -> release::Refreshed {
-    let incident = open.incident.clone();
+fn read_rows(reader: Reader<'_>, open: &mut OpenIncident, changed: &[TargetIndex]) -> Refreshed {
+    let Reader { step, known, clock, .. } = reader;
     let now = (clock, step.time);
-    let headline = &incident.headline;
-    let has_flapped = has_flapped(open);
-    if headline.pattern == Pattern::Restarts {
+    let kind = open.headline().kind;
+    if open.headline().pattern == Pattern::Restarts {
         let end = open.wave.last_arrival.unwrap_or(clock) + BACKOFF_QUIET;
-        let status = if clock < end { Status::Unclear } else { Status::Well };
-        recovery::refresh(open, now, Duration::ZERO, |_, _| status);
+        let reading = if clock < end { Reading::Hidden } else { Reading::Works };
+        table::refresh(open, now, Duration::ZERO, |_| None, |_, _, _| reading);
         open.review_at(end);
-        return release::Refreshed::default();
+        return Refreshed::default();
     }
-    if headline.kind == IncidentKind::Zombie {
-        review_services(known.clocks, step, open, clock);
+    if kind == IncidentKind::Zombie {
+        let unread = open.hosts_with(|row| row.reading.is_none());
+        let mut hosts: Vec<_> = unread.chain(changed.iter().copied()).collect();
+        sort(&mut hosts);
+        members::add_services(open, known.clocks, &hosts, clock);
     }
-    let services = std::mem::take(&mut open.services);
-    let mut elsewhere = None;
+    let mut peers = None;
     let mut has_doubts = false;
-    let linger = step.settings.resolve_after;
-    let verdict_age = |subject| status::verdict_age(known, step, headline, subject);
-    let refreshed = release::refresh(open, now, linger, verdict_age, |subject, member| {
-        let MemberId::Host(host) = subject else {
-            let peers = elsewhere.get_or_insert_with(|| PeerStatus::new(step, &headline.id));
-            return peers
-                .of(member, known.inventory.records.0.contains_key(&member.key))
-                .unwrap_or_else(|| {
-                    status::of_removed(known, groups, step, &incident, member, clock)
-                });
-        };
-        let named = services.get(&member.key).map_or(headline.service.as_slice(), Vec::as_slice);
-        let status = || {
-            status::of_spare(known, groups, headline, host)
-                .or_else(|| status::of_services(known, step, headline, host, named))
-                .unwrap_or_else(|| status::of_host(known, headline, has_flapped, host, member))
-        };
-        // This saves looking up each host of a dead site. The simulations verify the shortcut.
-        if member.was_failing && !has(changed, host) {
-            #[cfg(test)]
-            assert_eq!(status(), Status::Failing, "{host:?}");
-            return Status::Failing;
-        }
-        let status = status();
-        if status::is_unproven_recovery(status, step, headline, host, named) {
-            has_doubts = true;
-            return Status::Unclear;
-        }
-        let status = status::unless_starting(status, known, step, headline, host, member, clock);
-        let awaits_reason = !named.is_empty() && matches!(status, Status::LessSevere { .. });
-        has_doubts |= status == Status::Starting || awaits_reason;
-        status
-    });
-    open.services = services;
-    // No change of a condition reports the end of either.
-    if elsewhere.is_some() || has_doubts {
+    let verdict = |id: &FaultId| reader.verdict(kind, id);
+    let refreshed =
+        table::refresh(open, now, step.settings.resolve_after, verdict, |open, id, row| {
+            let Some(host) = id.host() else {
+                has_doubts = true;
+                let peers =
+                    peers.get_or_insert_with(|| PeerReadings::new(step, &open.headline().id));
+                let left_down = known.inventory.records.0.contains_key(&row.key);
+                return peers
+                    .of(row.key, left_down)
+                    .unwrap_or_else(|| reader.of_removed(open, row));
+            };
+            let read = || reader.of_host(open, host, id.service().map(|name| &**name), row);
+            // This saves looking up each host of a dead site. The simulations verify the shortcut.
+            if row.state == State::Told && row.is_failing() && !has(changed, host) {
+                #[cfg(test)]
+                assert_eq!(read().0, Reading::Fails, "{id:?}");
+                return Reading::Fails;
+            }
+            let (reading, is_in_doubt) = read();
+            has_doubts |= is_in_doubt;
+            reading
+        });
+    // No change of a condition reports the end of a doubt.
+    if has_doubts {
         open.review_at(clock + MAX_GATHER);
     }
     refreshed
 }
 
-/// Marks and returns the members that need another incident, and updates the measurement.
-fn mark_leaving(
-    known: KnownHosts<'_>,
-    step: &Step<'_>,
-    open: &mut OpenIncident,
-    clock: Clock,
-) -> Vec<TargetIndex> {
-    let incident = open.incident.clone();
-    let headline = &incident.headline;
-    // Members leave an outage only after most have recovered, and listing them is costly.
-    if headline.kind == IncidentKind::Down && open.recovered.is_none() {
-        return Vec::new();
-    }
-    if headline.kind == IncidentKind::Unwatched {
-        let dead = dead_remainder(known, step, open, clock);
-        return set_claims(open, dead, Claim::Leaving);
-    }
-    let failing = open
-        .hosts()
-        .filter(|&(host, member)| member.was_failing && known.clocks.symptom(host).is_some());
-    let failing = failing.map(|(host, _)| host).collect();
-    let claim = if headline.kind.is_outage() { Claim::StillDown } else { Claim::Leaving };
-    let leaving = outgrown(step, open, failing, clock);
-    let mut leaving = set_claims(open, leaving, claim);
-    if !headline.kind.is_outage() {
-        let hidden = hidden_remainder(known.clocks, open);
-        leaving.extend(set_claims(open, hidden, Claim::Leaving));
-    }
-    if headline.kind == IncidentKind::Flapping {
-        let members: Vec<_> = open.affected().collect();
-        figures::note_crash_loop(step, open, &members);
-    }
-    if matches!(headline.kind, IncidentKind::Loss | IncidentKind::Mtu | IncidentKind::Slow) {
-        figures::measure(step, open);
-        let pause = (open.members.len() as u64 / MEASURED_PER_SECOND).clamp(1, 5);
-        open.review_at(clock + Duration::from_secs(pause));
-    }
-    leaving
+/// Makes the rows owed that the page no longer stands for, and returns their hosts.
+fn mark_remainder(reader: Reader<'_>, open: &mut OpenIncident) -> Vec<TargetIndex> {
+    let Reader { step, known, clock, .. } = reader;
+    let review = Review { clock, linger: step.settings.resolve_after, relapse: Relapse::No };
+    let (hosts, reading) = match open.headline().kind {
+        IncidentKind::Unwatched => (dead_remainder(known, step, open, clock), Reading::Outgrown),
+        kind if kind.is_outage() => (left_behind(reader, open), Reading::LeftBehind),
+        _ => {
+            let mut hosts = outgrown(step, open, failing(known.clocks, open), clock);
+            sort(&mut hosts);
+            hosts.extend(hidden_remainder(known.clocks, open, &hosts));
+            sort(&mut hosts);
+            (hosts, Reading::Outgrown)
+        }
+    };
+    table::mark(open, &hosts, reading, review);
+    hosts
 }
 
-/// Sets the claim on these hosts, and returns them.
-fn set_claims(open: &mut OpenIncident, hosts: Vec<TargetIndex>, claim: Claim) -> Vec<TargetIndex> {
-    for &host in &hosts {
-        open.members.entry(MemberId::Host(host)).and_modify(|member| member.claim = claim);
+/// Returns the hosts that have the verdict for a failing row, which the page has counted.
+fn failing(clocks: &Clocks, open: &OpenIncident) -> Vec<TargetIndex> {
+    let hosts = open.hosts_with(|row| row.is_failing() && row.is_affected());
+    hosts.filter(|&host| clocks.symptom(host).is_some()).collect()
+}
+
+fn update_figures(step: &Step<'_>, open: &mut OpenIncident, clock: Clock) {
+    match open.headline().kind {
+        IncidentKind::Flapping => {
+            let members: Vec<_> = open.affected().collect();
+            figures::note_crash_loop(step, open, &members);
+        }
+        IncidentKind::Loss | IncidentKind::Mtu | IncidentKind::Slow => {
+            figures::measure(step, open);
+            let pause = (open.rows.len() as u64 / MEASURED_PER_SECOND).clamp(1, 5);
+            open.review_at(clock + Duration::from_secs(pause));
+        }
+        _ => {}
     }
-    hosts
+}
+
+/// Returns the hosts that have never come back, `resolve_after` after half of all first did.
+fn left_behind(reader: Reader<'_>, open: &mut OpenIncident) -> Vec<TargetIndex> {
+    let has_stayed_down = |row: &Row| row.is_affected() && !row.state.has_worked();
+    let stayed_down = open.count_with(has_stayed_down);
+    // Hosts that went into maintenance, or were removed, have not recovered.
+    let is_few = 2 * stayed_down + open.incident.withdrawn <= open.incident.peak;
+    open.returned = is_few.then(|| open.returned.unwrap_or(reader.clock));
+    let Some(since) = open.returned.filter(|_| stayed_down > 0 && !names_stragglers(open)) else {
+        return Vec::new();
+    };
+    let due = since + reader.step.settings.resolve_after;
+    if reader.clock < due {
+        open.review_at(due);
+        return Vec::new();
+    }
+    let hosts = open.hosts_with(|row| row.state == State::Told && row.is_failing());
+    hosts.filter(|&host| reader.known.clocks.symptom(host).is_some()).collect()
+}
+
+/// Returns whether the page has named the hosts that stay down, so that they need no other.
+fn names_stragglers(open: &OpenIncident) -> bool {
+    let headline = open.headline();
+    let most = headline.count.min(MAX_NAMES as u32);
+    let names_all = headline.facts.named.is_some() && open.incident.peak <= most;
+    // The page of a backoff was sent for the hosts that stayed down, and names them first.
+    names_all || headline.is_single() || headline.rule == Rule::Backoff
 }
 
 /// Returns the unreachable members that stay dead although half of all are back. The path works, so
@@ -203,12 +219,16 @@ fn dead_remainder(
 
 /// Returns the last members of a degraded scope, if something worse hides the recovery of them all.
 /// They would keep its incident open, and the scope's next fault would join that without a page.
-fn hidden_remainder(clocks: &Clocks, open: &OpenIncident) -> Vec<TargetIndex> {
+fn hidden_remainder(
+    clocks: &Clocks,
+    open: &OpenIncident,
+    leaving: &[TargetIndex],
+) -> Vec<TargetIndex> {
     let is_worse = |kind: IncidentKind| kind.is_outage() || kind < open.headline().kind;
     let is_hidden = |host| clocks.symptom(host).is_some_and(|symptom| is_worse(symptom.kind));
     let staying = || {
-        let hosts = open.hosts();
-        hosts.filter_map(|(host, member)| (!member.claim.is_leaving()).then_some(host))
+        let hosts = open.hosts_with(|row| !row.state.is_owed() || row.is_hidden());
+        hosts.filter(|&host| !has(leaving, host))
     };
     // If all hosts have got worse, nothing says that the fault is over.
     if staying().all(is_hidden) && open.count() < open.incident.peak {
@@ -217,40 +237,30 @@ fn hidden_remainder(clocks: &Clocks, open: &OpenIncident) -> Vec<TargetIndex> {
     Vec::new()
 }
 
-/// Updates which services an incident of zombies covers.
-fn review_services(clocks: &Clocks, step: &Step<'_>, open: &mut OpenIncident, clock: Clock) {
-    let mut before = std::mem::take(&mut open.services);
-    for (&subject, member) in &open.members {
-        let mut named = before.remove(&member.key).unwrap_or_default();
-        if let MemberId::Host(host) = subject
-            && let Some(state) = clocks.get(host)
-        {
-            let doubted = named.iter().filter(|name| step.view.is_in_doubt(host, Some(name)));
-            let mut doubted: Vec<_> = doubted.cloned().collect();
-            state.services.update_named(&mut named, clock);
-            doubted.retain(|name| !named.contains(name));
-            named.extend(doubted);
-        }
-        if !named.is_empty() {
-            open.services.insert(member.key, named);
-        }
-    }
-}
-
 /// Counts how often most members relapsed. Returns them if they have just flapped.
 fn count_repeats(clocks: &Clocks, open: &mut OpenIncident, time: u64) -> Option<Vec<TargetIndex>> {
-    let failing = open.count() + open.incident.withdrawn;
+    let kind = open.headline().kind;
     let peak = open.incident.peak;
-    open.has_ebbed |= 4 * failing < peak;
-    if !open.has_ebbed || 2 * failing <= peak {
+    let withdrawn = open.incident.withdrawn;
+    let affected = open.count();
+    let is_outage = kind.is_outage();
+    // Hosts that stay down must not keep a link from counting as flapping.
+    open.has_ebbed |=
+        4 * (affected + withdrawn) < peak || is_outage && 2 * (affected + withdrawn) < peak;
+    if !open.has_ebbed {
+        return None;
+    }
+    let is_again = |row: &Row| row.is_affected() && (row.state.has_worked() || !is_outage);
+    let failing = open.count_with(is_again) + withdrawn;
+    if 2 * failing <= peak {
         return None;
     }
     // An unknown host keeps an outage open, but is not known to be down again.
     let is_unknown = |&host: &TargetIndex| {
-        let kind = clocks.symptom(host).map(|symptom| symptom.kind);
-        kind == Some(IncidentKind::Unwatched) && kind != Some(open.headline().kind)
+        let current = clocks.symptom(host).map(|symptom| symptom.kind);
+        current == Some(IncidentKind::Unwatched) && current != Some(kind)
     };
-    let unknown = open.affected().filter(is_unknown).count() as u32;
+    let unknown = open.hosts_with(is_again).filter(is_unknown).count() as u32;
     if 2 * (failing - unknown) <= peak {
         if 2 * unknown > peak && !open.incident.became_unknown {
             open.edit().became_unknown = true;
@@ -274,7 +284,8 @@ fn has_flapped(open: &OpenIncident) -> bool {
         && open.incident.repeats > headline.is_single().into()
 }
 
-/// Returns the failing members that have a cause of their own, or need a more urgent incident.
+/// Returns the hosts of a mild symptom that have a cause of their own, or need a more urgent
+/// incident.
 fn outgrown(
     step: &Step<'_>,
     open: &mut OpenIncident,
@@ -289,26 +300,16 @@ fn outgrown(
     }
     match open.recovered.map(|since| since + step.settings.resolve_after) {
         Some(due) if due > clock => open.review_at(due),
-        Some(_) if !failing.is_empty() && needs_successor(step, open, &failing) => return failing,
+        Some(_)
+            if !failing.is_empty()
+                && !names_stragglers(open)
+                && figures::have_own_causes(step, open, &failing) =>
+        {
+            return failing;
+        }
         _ => {}
     }
     figures::lossier_parts(step, open, &failing)
-}
-
-/// Returns whether the members that have not recovered need an incident of their own.
-fn needs_successor(step: &Step<'_>, open: &OpenIncident, stragglers: &[TargetIndex]) -> bool {
-    let headline = open.headline();
-    let most = headline.count.min(MAX_NAMES as u32);
-    let names_all = headline.facts.named.is_some() && open.incident.peak <= most;
-    // The page of a backoff was sent for the hosts that stayed down, and names them first.
-    if names_all || headline.is_single() || headline.rule == Rule::Backoff {
-        return false;
-    }
-    if !headline.kind.is_outage() {
-        return figures::have_own_causes(step, open, stragglers);
-    }
-    // Hosts that went into maintenance, or were removed, have not recovered.
-    2 * open.count() + open.incident.withdrawn <= open.incident.peak
 }
 
 /// Records where the path to a dead member ends. Traces start in the order of deaths, so any member

@@ -9,39 +9,39 @@ use crate::{
     shared::MAX_SHARED,
     tracker::{
         clocks::known::KnownHosts,
-        values::{Member, MemberId, OpenIncident, SEVERAL_GROUPS, Status, Step},
+        values::{OpenIncident, Reading, Row, SEVERAL_GROUPS, Step},
     },
 };
 
 /// How the members of one incident are doing on other monitors.
 #[derive(Default)]
-pub struct PeerStatus {
-    by_key: HashMap<u64, Status>,
-    /// The status of the members that did not fit into a message.
-    rest: Option<Status>,
+pub struct PeerReadings {
+    by_key: HashMap<u64, Reading>,
+    /// The reading of the members that did not fit into a message.
+    rest: Option<Reading>,
 }
 
-impl PeerStatus {
+impl PeerReadings {
     pub fn new(step: &Step<'_>, id: &str) -> Self {
-        let mut status = Self::default();
+        let mut readings = Self::default();
         for members in step.view.members_elsewhere(id) {
-            status.by_key.extend(members.affected.iter().map(|&(key, _)| (key, Status::Failing)));
+            readings.by_key.extend(members.affected.iter().map(|&(key, _)| (key, Reading::Fails)));
             for &key in &members.well {
-                status.by_key.entry(key).or_insert(Status::Well);
+                readings.by_key.entry(key).or_insert(Reading::Works);
             }
             if members.affected.len() >= MAX_SHARED {
-                status.rest = Some(Status::Unclear);
+                readings.rest = Some(Reading::Hidden);
             } else if members.is_truncated {
-                status.rest.get_or_insert(Status::Well);
+                readings.rest.get_or_insert(Reading::Works);
             }
         }
-        status
+        readings
     }
 
     /// A host that `left_down` here may have left everywhere, so only its key proves a recovery.
-    pub fn of(&self, member: &Member, left_down: bool) -> Option<Status> {
-        let rest = self.rest.filter(|&rest| rest != Status::Well || !left_down);
-        self.by_key.get(&member.key).copied().or(rest)
+    pub fn of(&self, key: u64, left_down: bool) -> Option<Reading> {
+        let rest = self.rest.filter(|&rest| rest != Reading::Works || !left_down);
+        self.by_key.get(&key).copied().or(rest)
     }
 }
 
@@ -83,11 +83,7 @@ fn members_to_share(known: KnownHosts<'_>, open: &OpenIncident) -> SharedMembers
         well.map(|(_, member)| member.key).take(MAX_SHARED - affected.len()).collect();
     let mut groups = open.incident.groups.clone();
     if open.has_several_groups() {
-        groups.retain(|name| {
-            open.members
-                .get(&MemberId::Key(Group::key(name)))
-                .is_some_and(|member| member.is_affected)
-        });
+        groups.retain(|name| open.row(Group::key(name)).is_some_and(Row::is_affected));
         // An empty set would say that the names did not fit.
         groups.insert(SEVERAL_GROUPS.to_owned());
     }

@@ -1,7 +1,5 @@
 //! Reads the incidents that older releases have saved.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use heartprobe_fleet::TargetId;
 
 use super::{SavedIncident, hosts::SavedHosts};
@@ -48,12 +46,5 @@ pub(super) fn migrate(incident: Incident) -> SavedIncident {
         _ => paths::KEY,
     };
     let (affected, recovering) = [key].into_iter().partition(|_| incident.affected > 0);
-    SavedIncident {
-        incident,
-        affected,
-        recovering,
-        well_since: BTreeMap::new(),
-        services: BTreeMap::new(),
-        groups: BTreeSet::new(),
-    }
+    SavedIncident { affected, recovering, ..SavedIncident::of(incident) }
 }

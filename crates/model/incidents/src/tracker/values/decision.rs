@@ -6,7 +6,7 @@ use heartprobe_fleet::TargetId;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
-use super::topic::Topic;
+use super::{step::Clock, topic::Topic};
 use crate::{IncidentScope, Rule, Severity, search::FailedScope};
 
 /// Who is notified of a host. Messages to others never delay the host's own.
@@ -63,6 +63,8 @@ pub struct Decision {
     pub removed: Vec<(u64, RemovedHost)>,
     pub groups: Vec<ShortGroup>,
     pub elsewhere: Option<[u32; 2]>,
+    /// Its page takes no host along that has failed after this time.
+    pub cutoff: Clock,
 }
 
 impl Decision {
@@ -75,6 +77,7 @@ impl Decision {
             removed: Vec::new(),
             groups: Vec::new(),
             elsewhere: None,
+            cutoff: Clock::MAX,
         }
     }
 

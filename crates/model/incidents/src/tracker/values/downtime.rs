@@ -83,6 +83,11 @@ impl Downtime {
         !self.ended.is_zero()
     }
 
+    /// Returns when the last outage ended; zero if none has.
+    pub const fn ended(&self) -> Clock {
+        self.ended.get()
+    }
+
     /// Leaves out a time in which the monitor did not run.
     pub fn pause(&mut self, gap: Duration) {
         if !self.is_unused() {

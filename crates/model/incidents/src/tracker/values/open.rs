@@ -1,4 +1,4 @@
-//! An open incident with its members, which are hosts, jobs or a path. All stages may read
+//! An open incident: a headline, and the rows that it counts or has counted. All stages may read
 //! it, and only the life cycle changes it.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -7,8 +7,11 @@ use heartprobe_fleet::{Fleet, Target};
 use heartprobe_verdicts::check_failure::FailedCheck;
 use probe_common::index::TargetIndex;
 
-use super::step::{Clock, START};
-use crate::{Headline, Incident, tracker::compat};
+use super::{
+    row::{Check, FaultId, Row, Subject},
+    step::{Clock, START},
+};
+use crate::{Headline, Incident, Pattern, tracker::compat};
 
 /// How many references it keeps.
 pub const REFERENCES: usize = 10;
@@ -20,81 +23,22 @@ pub const SEVERAL_GROUPS: &str = "*";
 const GROWTH_FACTOR: u32 = 4;
 const MIN_GROWTH: u32 = 10;
 
-/// What can be a member of an incident.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum MemberId {
-    Host(TargetIndex),
-    /// By its key: a job, a path, a group, a host that the fleet lacks, or one that has restarted.
-    Key(u64),
-}
-
-/// How a member is doing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Status {
-    /// It has the incident's symptom.
-    Failing,
-    /// It is out of service, but the incident has released it, is not urgent enough for it, or has
-    /// another owner.
-    Unannounced,
-    /// It has a less severe symptom, which the incident explains for as long as it would wait for a
-    /// relapse.
-    LessSevere {
-        is_affected: bool,
-    },
-    /// Its recovery cannot be observed.
-    Unclear,
-    /// It counts as well, but has yet to show that all its services work.
-    Starting,
-    Well,
-    /// It went into maintenance, or was removed.
-    Withdrawn,
-}
-
-/// Whether an incident accounts for the symptom of a member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Claim {
-    None,
-    Explains,
-    /// The member stays until it has another incident.
-    Leaving,
-    /// Like `Leaving`, for a host that this incident has announced.
-    StillDown,
-}
-
-impl Claim {
-    pub const fn is_leaving(self) -> bool {
-        matches!(self, Self::Leaving | Self::StillDown)
-    }
-}
-
+/// A subject with rows in an incident.
 #[derive(Clone, Copy, Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct Member {
-    /// Identifies it in the next run.
+    pub subject: Subject,
     pub key: u64,
-    /// Whether it joined as a zombie, so that this symptom is part of the outage.
-    pub is_zombie: bool,
+    /// Whether the incident counts any of its rows.
     pub is_affected: bool,
-    /// Whether it has worked again, so that the incident covers only a relapse.
-    pub is_released: bool,
-    /// Whether its status at the last review was [`Status::Failing`].
-    pub was_failing: bool,
-    pub claim: Claim,
-    pub well_since: Option<Clock>,
 }
 
-impl Member {
-    pub const fn new(key: u64, is_affected: bool) -> Self {
-        Self {
-            key,
-            is_zombie: false,
-            is_affected,
-            is_released: !is_affected,
-            was_failing: false,
-            claim: Claim::Explains,
-            well_since: None,
-        }
-    }
+/// What the open incidents say about the present symptom of a host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cover {
+    /// An incident with this pattern explains it.
+    Explained(Pattern),
+    /// A page has counted the host, which has stayed down after most others recovered.
+    StillDown,
 }
 
 /// How the failures of an incident arrive.
@@ -110,9 +54,7 @@ pub struct Wave {
 #[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct OpenIncident {
     pub incident: Arc<Incident>,
-    pub members: BTreeMap<MemberId, Member>,
-    /// For the kind `zombie`, the services that the page has named, by the key of their host.
-    pub services: BTreeMap<u64, Vec<String>>,
+    pub rows: BTreeMap<FaultId, Row>,
     pub wave: Wave,
     /// Its members as other monitors get them; `None` after a change.
     pub shared: Option<Arc<crate::SharedMembers>>,
@@ -124,8 +66,10 @@ pub struct OpenIncident {
     pub is_adopted: bool,
     /// Whether nearly all members have been well since the last time that most were down.
     pub has_ebbed: bool,
-    /// Until when it covers the released members that fell silent together with most others.
-    pub cover_end: Clock,
+    /// Until when the rows of its present relapse are excused.
+    pub relapse_end: Option<Clock>,
+    /// Since when half of its hosts have been back at some time. A relapse does not change that.
+    pub returned: Option<Clock>,
     /// When a timer of it expires.
     pub next_review: Option<Clock>,
     /// Since when at most half as many members are affected as at its peak.
@@ -159,18 +103,18 @@ impl OpenIncident {
         }
     }
 
-    pub fn restore(incident: Incident, members: BTreeMap<MemberId, Member>) -> Self {
+    pub fn restore(incident: Incident, rows: BTreeMap<FaultId, Row>) -> Self {
         let headline = &incident.headline;
         Self {
-            members,
-            services: BTreeMap::new(),
+            rows,
             wave: Wave::default(),
             shared: None,
             began: START,
             opened: START,
             is_adopted: false,
             has_ebbed: false,
-            cover_end: Clock::ZERO,
+            relapse_end: None,
+            returned: None,
             next_review: None,
             recovered: None,
             uneven_since: None,
@@ -199,58 +143,95 @@ impl OpenIncident {
         Arc::make_mut(&mut self.incident)
     }
 
-    pub fn hosts(&self) -> impl Iterator<Item = (TargetIndex, &Member)> {
-        self.members.iter().map_while(|(subject, member)| match subject {
-            MemberId::Host(host) => Some((*host, member)),
-            MemberId::Key(_) => None,
+    /// Returns its subjects, the hosts first and in ascending order.
+    pub fn members(&self) -> impl Iterator<Item = Member> {
+        let mut rows = self.rows.iter().peekable();
+        std::iter::from_fn(move || {
+            let (&FaultId { subject, .. }, first) = rows.next()?;
+            let mut is_affected = first.is_affected();
+            while let Some((_, row)) = rows.next_if(|(id, _)| id.subject == subject) {
+                is_affected |= row.is_affected();
+            }
+            Some(Member { subject, key: first.key, is_affected })
         })
+    }
+
+    pub fn hosts(&self) -> impl Iterator<Item = (TargetIndex, Member)> {
+        self.members().map_while(|member| match member.subject {
+            Subject::Host(host) => Some((host, member)),
+            Subject::Key(_) => None,
+        })
+    }
+
+    /// Returns the hosts that have a `wanted` row, in ascending order.
+    pub fn hosts_with(&self, wanted: impl Fn(&Row) -> bool) -> impl Iterator<Item = TargetIndex> {
+        let rows = self.rows.iter().filter(move |(_, row)| wanted(row));
+        let mut previous = None;
+        let hosts = rows.map_while(|(id, _)| id.host());
+        hosts.filter(move |&host| previous.replace(host) != Some(host))
     }
 
     /// Returns the hosts that are affected, and are not about to leave.
     pub fn affected(&self) -> impl Iterator<Item = TargetIndex> {
-        self.hosts()
-            .filter(|(_, member)| member.is_affected && !member.claim.is_leaving())
-            .map(|(host, _)| host)
+        self.hosts_with(|row| row.is_affected() && !row.state.is_owed())
     }
 
-    pub fn member(&self, host: TargetIndex) -> Option<&Member> {
-        self.members.get(&MemberId::Host(host))
+    pub fn rows_of(&self, subject: Subject) -> impl Iterator<Item = (&FaultId, &Row)> {
+        let rows = self.rows.range(FaultId::of(subject)..);
+        rows.take_while(move |(id, _)| id.subject == subject)
     }
 
-    /// Returns the services of a member that the page has named.
-    pub fn services_of(&self, member: &Member) -> &[String] {
-        let named = self.services.get(&member.key);
-        named.map_or(self.headline().service.as_slice(), Vec::as_slice)
+    /// Returns the only row of a job, a path or a group.
+    pub fn row(&self, key: u64) -> Option<&Row> {
+        self.rows.get(&FaultId::of(Subject::Key(key)))
+    }
+
+    pub fn has(&self, subject: Subject) -> bool {
+        self.rows_of(subject).next().is_some()
+    }
+
+    pub fn has_host(&self, host: TargetIndex) -> bool {
+        self.has(Subject::Host(host))
+    }
+
+    /// Returns the services of a host that have a row.
+    pub fn services_of(&self, host: TargetIndex) -> impl Iterator<Item = &str> {
+        self.rows_of(Subject::Host(host)).filter_map(|(id, _)| Some(&**id.service()?))
     }
 
     /// Returns whether any of these sorted hosts is a member.
     pub fn has_any(&self, hosts: &[TargetIndex]) -> bool {
-        if hosts.len() < self.members.len() {
-            return hosts.iter().any(|&host| self.member(host).is_some());
+        if hosts.len() < self.rows.len() {
+            return hosts.iter().any(|&host| self.has_host(host));
         }
-        self.hosts().any(|(host, _)| hosts.binary_search(&host).is_ok())
+        self.rows.keys().map_while(FaultId::host).any(|host| hosts.binary_search(&host).is_ok())
     }
 
-    /// Returns its members among `hosts`, which are sorted. The cost depends on the smaller of the
-    /// two lists.
-    pub fn among(&self, hosts: &[TargetIndex]) -> Vec<(TargetIndex, Claim)> {
-        if hosts.len() <= self.members.len() {
-            let claim = |&host| Some((host, self.member(host)?.claim));
-            return hosts.iter().filter_map(claim).collect();
+    /// Returns the rows of these sorted hosts. The cost depends on the smaller of the two lists.
+    pub fn among(&self, hosts: &[TargetIndex]) -> Vec<(TargetIndex, &FaultId, &Row)> {
+        let mut found = Vec::new();
+        if hosts.len() < self.rows.len() {
+            for &host in hosts {
+                found.extend(self.rows_of(Subject::Host(host)).map(|(id, row)| (host, id, row)));
+            }
+        } else {
+            found.extend(self.rows.iter().map_while(|(id, row)| Some((id.host()?, id, row))));
+            found.retain(|(host, ..)| hosts.binary_search(host).is_ok());
         }
-        self.hosts()
-            .filter(|(host, _)| hosts.binary_search(host).is_ok())
-            .map(|(host, member)| (host, member.claim))
-            .collect()
+        found
+    }
+
+    /// Returns how many subjects have a `wanted` row.
+    pub fn count_with(&self, wanted: impl Fn(&Row) -> bool) -> u32 {
+        count_subjects(self.rows.iter().filter(|(_, row)| wanted(row)))
     }
 
     pub fn count(&self) -> u32 {
-        let affected = self.members.values().filter(|member| member.is_affected);
-        affected.count() as u32 * self.weight
+        self.count_with(Row::is_affected) * self.weight
     }
 
     pub fn is_over(&self) -> bool {
-        self.members.is_empty()
+        self.rows.is_empty()
     }
 
     /// Returns whether new failures can join it: it has not recovered, and the last one arrived
@@ -269,7 +250,7 @@ impl OpenIncident {
     /// again.
     pub fn has_outgrown_its_page(&self) -> bool {
         let least = (GROWTH_FACTOR * self.paged).max(self.paged + MIN_GROWTH);
-        self.members.len() as u32 >= least
+        self.rows.len() as u32 >= least
             && self.paged > 0
             && !self.wave.is_absorbed
             && self.count() >= least
@@ -280,22 +261,24 @@ impl OpenIncident {
         self.next_review = Some(self.next_review.map_or(due, |next| next.min(due)));
     }
 
-    /// Adds a failing member. Returns whether it is new.
-    pub fn add(&mut self, subject: MemberId, key: u64, clock: Clock) -> bool {
+    /// Adds a row, or replaces it. Returns whether it is new.
+    pub fn insert(&mut self, id: FaultId, row: Row, clock: Clock) -> bool {
         self.is_changed = true;
         self.review_at(clock);
-        let before = self.members.insert(subject, Member::new(key, true));
-        before.is_none()
+        let headline = self.headline();
+        if let Check::Service(name) = &id.check
+            && headline.kind.is_of_services()
+            && headline.service.as_deref() != Some(name)
+            && !self.incident.services.contains(&**name)
+        {
+            self.edit().services.insert(name.to_string());
+        }
+        self.rows.insert(id, row).is_none()
     }
 
-    pub fn add_host(&mut self, fleet: &Fleet, host: TargetIndex, is_zombie: bool, clock: Clock) {
-        if let Some(target) = fleet.target(host) {
-            self.add(MemberId::Host(host), fleet.key_of(target), clock);
-            self.members
-                .entry(MemberId::Host(host))
-                .and_modify(|member| member.is_zombie = is_zombie);
-            self.note_target(fleet, target);
-        }
+    /// Adds a failing job, path or group, or a host by its key. Returns whether it is new.
+    pub fn add(&mut self, key: u64, clock: Clock) -> bool {
+        self.insert(FaultId::of(Subject::Key(key)), Row::new(key), clock)
     }
 
     /// Records the name and the labels of a member.
@@ -308,6 +291,12 @@ impl OpenIncident {
         );
         incident.name_member(|| fleet.id_of(target));
     }
+}
+
+/// Returns how many subjects these rows have, which are in their order.
+pub fn count_subjects<'a>(rows: impl Iterator<Item = (&'a FaultId, &'a Row)>) -> u32 {
+    let mut previous = None;
+    rows.filter(|(id, _)| previous.replace(id.subject) != Some(id.subject)).count() as u32
 }
 
 /// Returns the incidents that began here within `window` with their positions, the newest first.

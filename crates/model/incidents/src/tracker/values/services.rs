@@ -1,27 +1,25 @@
-//! The clock of each service. A host has one symptom, but a page covers only the services that it
-//! has named.
+//! The clock of each service.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use probe_common::index::TargetIndex;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{
     downtime::Downtime,
     history::History,
-    open::{Claim, OpenIncident, Status},
     step::{Clock, Step},
     topic::Topic,
 };
 use crate::{
-    FleetView, HostCondition, ServiceFault, ServiceState,
-    tracker::thresholds::{MAX_VERDICT_WAIT, PROBE_AFTERMATH},
+    FleetView, HostCondition, ServiceFault, ServiceState, tracker::thresholds::MAX_VERDICT_WAIT,
 };
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct ServiceClock {
-    name: String,
+    #[serde(serialize_with = "str::serialize", deserialize_with = "shared_text")]
+    name: Arc<str>,
     downtime: Downtime,
     /// For how long its host had lately been silent when one of its outages began.
     #[serde(default, skip_serializing_if = "Duration::is_zero")]
@@ -32,18 +30,19 @@ pub struct ServiceClock {
     /// `None`: it works.
     #[serde(skip)]
     state: Option<ServiceState>,
-    /// The step at which its present outage was first read.
-    #[serde(skip)]
-    noticed: Clock,
     /// Whether it has announced a restart, during which its host counted as well.
     #[serde(skip)]
     has_restarted: bool,
-    /// Whether an incident explains it now.
+    /// Whether its announced restart excuses it no longer, because it works on no host of its group.
     #[serde(skip)]
-    is_announced: bool,
-    /// Whether an open incident of services has named it, whatever has become of its host since.
+    has_lapsed: bool,
+    /// Whether an open incident covers its row.
     #[serde(skip)]
-    has_page: bool,
+    is_covered: bool,
+}
+
+fn shared_text<'de, D: Deserializer<'de>>(input: D) -> Result<Arc<str>, D::Error> {
+    String::deserialize(input).map(Arc::from)
 }
 
 impl ServiceClock {
@@ -56,15 +55,26 @@ impl ServiceClock {
     }
 
     pub const fn is_owed(&self) -> bool {
-        self.is_dead() && !self.is_announced
+        self.is_dead() && !self.is_covered
     }
 
-    pub const fn has_page(&self) -> bool {
-        self.has_page
+    pub const fn is_covered(&self) -> bool {
+        self.is_covered
+    }
+
+    /// Returns when its present outage began.
+    pub fn since(&self) -> Option<Clock> {
+        self.downtime.since()
+    }
+
+    /// Returns when it announced the restart that excuses it now.
+    pub fn restarting_since(&self) -> Option<Clock> {
+        let is_restarting = matches!(self.state, Some(ServiceState::Restarting(_)));
+        is_restarting.then(|| self.since())?
     }
 
     fn is_probe(&self) -> bool {
-        self.name == ServiceFault::PROBE
+        *self.name == *ServiceFault::PROBE
     }
 
     /// Returns when the allowance of a restart for a failed check ends.
@@ -95,20 +105,22 @@ impl ServiceClock {
             self.downtime.end(clock);
             self.state = None;
             self.has_failed_check = false;
+            self.has_lapsed = false;
             return;
         };
         if self.downtime.since().is_none() {
             let since =
                 clock.saturating_sub(fault.since.map_or(Duration::ZERO, |time| step.age_of(time)));
             self.downtime.begin(since, since, resolve_after);
-            self.noticed = clock;
             self.after_silence = self.after_silence.max(host.silence.sum_at(since, resolve_after));
         }
         self.has_failed_check |= matches!(fault.state, ServiceState::FailedRestarting(_));
         self.state = Some(match fault.state {
             ServiceState::Restarting(allowance) | ServiceState::FailedRestarting(allowance) => {
                 self.has_restarted = true;
-                if self.downtime.is_repeated() && self.downtime.reaches(allowance) <= Some(clock) {
+                let is_used_up =
+                    self.downtime.is_repeated() && self.downtime.reaches(allowance) <= Some(clock);
+                if is_used_up || self.has_lapsed {
                     ServiceState::Dead
                 } else if self.has_failed_check {
                     ServiceState::FailedRestarting(allowance)
@@ -183,8 +195,7 @@ impl ServiceClocks {
         for fault in faults.into_iter().flatten() {
             if self.get(&fault.name).is_none() {
                 self.0.reserve_exact(1);
-                self.0
-                    .push(ServiceClock { name: fault.name.to_string(), ..ServiceClock::default() });
+                self.0.push(ServiceClock { name: fault.name.clone(), ..ServiceClock::default() });
             }
         }
         let mut is_changed = false;
@@ -193,7 +204,7 @@ impl ServiceClocks {
             // While the whole host restarts, its own clock runs instead.
             if faults.is_some() || matches!(before, Some(ServiceState::Restarting(_))) {
                 let mut faults = faults.into_iter().flatten();
-                let fault = faults.find(|fault| *fault.name == service.name);
+                let fault = faults.find(|fault| fault.name == service.name);
                 service.update(fault, host, step, clock);
                 is_changed |= service.state != before;
             }
@@ -202,7 +213,11 @@ impl ServiceClocks {
     }
 
     pub fn get(&self, name: &str) -> Option<&ServiceClock> {
-        self.0.iter().find(|service| service.name == name)
+        self.0.iter().find(|service| *service.name == *name)
+    }
+
+    fn get_mut(&mut self, name: &str) -> Option<&mut ServiceClock> {
+        self.0.iter_mut().find(|service| *service.name == *name)
     }
 
     pub fn is_dead(&self, name: &str) -> bool {
@@ -213,13 +228,17 @@ impl ServiceClocks {
         self.get(name).is_none_or(|service| service.state.is_none())
     }
 
-    pub fn dead(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().filter(|service| service.is_dead()).map(|service| &*service.name)
+    pub fn dead(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.0.iter().filter(|service| service.is_dead()).map(|service| &service.name)
     }
 
-    /// Returns the dead services that no page has named.
-    pub fn owed(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().filter(|service| service.is_owed()).map(|service| &*service.name)
+    /// Returns the dead services that no incident covers.
+    pub fn owed(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.0.iter().filter(|service| service.is_owed()).map(|service| &service.name)
+    }
+
+    pub fn are_restarting(&self) -> bool {
+        self.0.iter().any(|service| service.restarting_since().is_some())
     }
 
     /// Returns whether services are dead, and the host's reflector, port or URL is not.
@@ -235,7 +254,7 @@ impl ServiceClocks {
     /// Returns whether each dead service has an incident of its own.
     pub fn all_have_pages(&self) -> bool {
         let mut services = self.0.iter();
-        services.all(|service| service.has_page || !service.is_dead())
+        services.all(|service| !service.is_owed())
     }
 
     /// Returns when the last of the dead services failed, if it announced a restart then. Its
@@ -248,7 +267,7 @@ impl ServiceClocks {
 
     /// Returns whether a service without a page has lately announced a restart.
     pub fn have_restarted(&self) -> bool {
-        self.0.iter().any(|service| service.has_restarted && !service.has_page)
+        self.0.iter().any(|service| service.has_restarted && !service.is_covered)
     }
 
     pub fn are_over(&self, clock: Clock, resolve_after: Duration) -> bool {
@@ -260,12 +279,9 @@ impl ServiceClocks {
         Topic::of_services(self.dead())
     }
 
-    /// Returns the symptom that the host would have without the services that have paged; `None`
-    /// unless some dead services have paged and others have not.
+    /// Returns the symptom that the host would have without the services that have paged.
     pub fn new_symptom(&self) -> Option<Topic> {
-        let mut services = self.0.iter();
-        let has_paged = services.any(|service| service.is_dead() && service.is_announced);
-        Topic::of_services(self.owed().take_while(|_| has_paged && self.fail_without_probe()))
+        self.fail_without_probe().then(|| Topic::of_services(self.owed()))?
     }
 
     /// Returns until when the agent may restart the services that are owed a page; `None` if one
@@ -294,7 +310,7 @@ impl ServiceClocks {
             return host.downtime;
         }
         let counts = |service: &&ServiceClock| {
-            !service.has_page
+            !service.is_covered
                 && (service.is_dead() || service.state.is_none() && !service.has_restarted)
         };
         let clocks = self.0.iter().filter(counts).map(|service| {
@@ -310,31 +326,11 @@ impl ServiceClocks {
         at_most(first, host)
     }
 
-    /// Updates which services an incident of zombies covers. One that has been well for
-    /// `resolve_after` is owed a new page when it dies again.
-    pub fn update_named(&self, named: &mut Vec<String>, clock: Clock) {
-        let probe = self.get(ServiceFault::PROBE).and_then(|service| service.downtime.since());
-        // An older release, or another monitor, does not say what its page has named.
-        if named.is_empty() || probe.is_some_and(|since| clock < since + PROBE_AFTERMATH) {
-            named.extend(self.dead().map(str::to_owned));
-            named.sort_unstable();
-            named.dedup();
-        } else {
-            let is_new =
-                |service: &ServiceClock| !service.downtime.has_ended() && service.noticed == clock;
-            if named.iter().any(|name| {
-                self.get(name).is_some_and(|service| service.is_dead() && !is_new(service))
-            }) {
-                named.retain(|name| !self.get(name).is_some_and(is_new));
-            }
-        }
-    }
-
-    /// Sets the clocks of the `named` services to zero if they work; of all if none is named.
-    /// Returns the sum of the earlier outages that still count.
-    pub fn reset(&mut self, named: &[String]) -> Duration {
+    /// Sets the clock of a service to zero if it works, or else those of all that do. Returns the
+    /// sum of the earlier outages that still count.
+    pub fn reset(&mut self, name: Option<&Arc<str>>) -> Duration {
         for service in &mut self.0 {
-            if service.state.is_none() && (named.is_empty() || named.contains(&service.name)) {
+            if service.state.is_none() && name.is_none_or(|name| *name == service.name) {
                 service.downtime.limit_earlier(Duration::ZERO);
                 service.after_silence = Duration::ZERO;
                 service.has_restarted = false;
@@ -350,47 +346,22 @@ impl ServiceClocks {
         })
     }
 
-    pub fn forget_pages(&mut self) {
-        for service in &mut self.0 {
-            service.is_announced = false;
-            service.has_page = false;
+    /// Makes a restarting service dead from its next reading on.
+    pub fn end_allowance(&mut self, name: &str) {
+        if let Some(service) = self.get_mut(name) {
+            service.has_lapsed = true;
         }
     }
 
-    /// Notes which services an incident of their host has named, and which of them it explains.
-    pub fn note_page(&mut self, open: &OpenIncident, host: TargetIndex) {
-        let Some(member) = open.member(host).filter(|member| !member.is_released) else {
-            return;
-        };
-        let named = open.services_of(member);
+    pub fn uncover(&mut self) {
         for service in &mut self.0 {
-            let is_named = named.contains(&service.name);
-            service.has_page |= is_named;
-            service.is_announced |= member.claim == Claim::Explains
-                && match &open.headline().service {
-                    Some(_) => is_named,
-                    None if !named.is_empty() && member.well_since.is_none() => {
-                        is_named || service.is_probe()
-                    }
-                    // The host is on its way up from something worse.
-                    None => true,
-                };
+            service.is_covered = false;
         }
     }
 
-    /// Returns the status of the host in an incident that has `named` some services; `None` if a
-    /// failing probe leaves that to the host's symptom.
-    pub fn status(&self, named: &[String]) -> Option<Status> {
-        let has = |test: fn(&ServiceClock) -> bool| {
-            named.iter().any(|name| self.get(name).is_some_and(test))
-        };
-        let mut all = named.iter().map(String::as_str).chain(self.dead());
-        if has(ServiceClock::is_dead) {
-            Some(Status::Failing)
-        } else if has(ServiceClock::is_known_dead) {
-            Some(Status::Withdrawn)
-        } else {
-            all.all(|name| name != ServiceFault::PROBE).then_some(Status::Well)
+    pub fn cover(&mut self, name: &str) {
+        if let Some(service) = self.get_mut(name) {
+            service.is_covered = true;
         }
     }
 }

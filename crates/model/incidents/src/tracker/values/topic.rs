@@ -17,6 +17,7 @@ fn detail(headline: &Headline) -> Option<&str> {
 
 impl Topic {
     pub const DOWN: Self = Self { kind: IncidentKind::Down, service: None };
+    pub const ZOMBIE: Self = Self { kind: IncidentKind::Zombie, service: None };
 
     pub fn of(headline: &Headline) -> Self {
         Self { kind: headline.kind, service: detail(headline).map(Into::into) }
@@ -34,9 +35,9 @@ impl Topic {
     }
 
     /// Returns the symptom of a host on which these services are dead.
-    pub fn of_services<'a>(mut dead: impl Iterator<Item = &'a str>) -> Option<Self> {
+    pub fn of_services<'a>(mut dead: impl Iterator<Item = &'a Arc<str>>) -> Option<Self> {
         let (kind, service) = match (dead.next()?, dead.next()) {
-            (only, None) => (IncidentKind::Service, Some(only.into())),
+            (only, None) => (IncidentKind::Service, Some(only.clone())),
             _ => (IncidentKind::Zombie, None),
         };
         Some(Self { kind, service })

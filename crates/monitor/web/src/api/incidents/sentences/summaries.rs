@@ -30,6 +30,7 @@ fn site(kind: IncidentKind, opening: Opening, dead_services: &[&str]) -> Inciden
     let explanation = Explanation {
         opening,
         dead_services: dead_services.iter().map(|&name| name.to_owned()).collect(),
+        further_services: Vec::new(),
         wrong_key: false,
         no_heartbeats: false,
     };
