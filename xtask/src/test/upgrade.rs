@@ -12,7 +12,7 @@ use super::steps::{StepResult, TestRun};
 use crate::process;
 
 /// The commit of the previous release.
-const PREVIOUS_RELEASE: &str = "4b0527446176a099e4f8fbd4d40f12100b3674f3";
+const PREVIOUS_RELEASE: &str = "67b4194644822bb9a3542dfbbf735b17530de6ec";
 
 impl TestRun<'_> {
     pub fn upgrade(&mut self) -> Result<StepResult> {
