@@ -1,7 +1,6 @@
 //! What is to be done for each target: retried until it succeeds or is refused, and in order for
 //! each target. The page for an open incident is retried even after a refusal. Pure.
 
-mod compat;
 mod continued;
 pub mod delivery;
 pub mod event;

@@ -75,10 +75,6 @@ impl Default for MemberStatus {
 /// The first byte of a message in which a monitor describes itself. No ballot begins with it.
 const STATUS: u8 = 0xff;
 
-/// Bits that are always sent, and never read. Without bit 7, a monitor of 0.10.0 passes on no
-/// [beats](super::beats). Without bit 5, it keeps the other twin of an incident, and both end.
-const ALWAYS_SET: u8 = 1 << 7 | 1 << 5;
-
 /// The bit of a monitor that hears no majority. Such a monitor is not sound.
 const IN_MINORITY: u8 = 1 << 6;
 
@@ -158,13 +154,13 @@ impl MemberStatus {
     /// byte 0  255
     /// byte 1  1 if it is sound, else 0
     /// byte 2  the reasons why not: a bit for each, the first of `Unfit::ALL` is the lowest;
-    ///         bit 6: it hears no majority; bits 5 and 7: always set
+    ///         bit 6: it hears no majority; bits 5 and 7: ignored, because 0.11.0 always sets them
     /// byte 3… the digest of its fleet
     /// ```
     pub fn encode(&self) -> Vec<u8> {
         let reasons = self.reasons.iter().fold(0, |bits, &reason| bits | 1 << reason as u8);
         let in_minority = if self.hears_majority { 0 } else { IN_MINORITY };
-        let mut message = vec![STATUS, self.is_sound().into(), reasons | in_minority | ALWAYS_SET];
+        let mut message = vec![STATUS, self.is_sound().into(), reasons | in_minority];
         if let Some(fleet) = &self.fleet {
             fleet.encode(&mut message);
         }
@@ -237,9 +233,17 @@ impl FromIterator<usize> for MemberSet {
 #[test]
 fn monitor_in_a_minority_votes_but_is_not_sound() {
     let message = MemberStatus { hears_majority: false, ..MemberStatus::default() }.encode();
-    assert_eq!(message, [STATUS, 0, 0b1110_0000]);
+    assert_eq!(message, [STATUS, 0, 0b0100_0000]);
     let mut heard = MemberStatus::default();
     assert!(heard.update(&message) && heard.is_fit && !heard.is_sound());
     assert!(heard.may_vote(Quorum::Majority));
     assert!(heard.update(&[STATUS, 1, 0]) && heard.is_sound());
+}
+
+#[test]
+fn bits_that_0_11_0_always_sets_are_ignored() {
+    let mut heard = MemberStatus::default();
+    assert!(heard.update(&[STATUS, 1, 0b1010_0000]));
+    assert!(heard.is_sound());
+    assert_eq!(heard.reasons, []);
 }

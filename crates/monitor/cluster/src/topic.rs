@@ -1,7 +1,7 @@
 //! Topics: what monitors tell each other besides votes and maintenance.
 //!
 //! Most topics travel as further fields of a maintenance message that changes nothing, see
-//! [`carry`]. Monitors of 0.10.0 read them in no other form.
+//! [`carry`]. Monitors of 0.11.0 read them in no other form.
 
 use std::{future::pending, time::SystemTime};
 

@@ -6,7 +6,7 @@
 //! * A monitor of a release before copies existed recorded only its own shard. It neither offers
 //!   its history to peers nor answers their requests, and skips entries of the journal that it does
 //!   not know. It also replaces the snapshot of the roster without removing the changes beside it.
-//! * Releases up to 0.10.0 record and send `--until-up` windows as maintenance with a label.
+//! * Releases up to 0.10.0 have recorded `--until-up` windows as maintenance with a label.
 
 pub(crate) mod upgrade;
 

@@ -51,7 +51,6 @@ impl Topic for SharedOrders {
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
-        self.hear_carried(message);
         let heard = json_message::decode(ORDERS, message.bytes).transpose()?;
         Ok(heard.map(|heard| self.merge(heard)).is_some())
     }
@@ -63,7 +62,6 @@ impl Topic for SharedOrders {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use heartprobe_cluster::topic::carry;
     use heartprobe_incidents::IncidentKind::{self, Certificate, Down, Unwatched};
     use heartprobe_live::testing::incident;
     use serde_json::json;
@@ -92,14 +90,5 @@ pub(crate) mod tests {
             assert!(other.hear(&TopicMessage::parse(0, &message).unwrap()).unwrap());
         }
         assert_eq!(other.of("page").len(), 3);
-    }
-
-    #[test]
-    fn carried_orders_of_release_0_10_0_are_heard() {
-        let known = SharedOrders::default();
-        let sent = orders(Unwatched);
-        let message = carry(&Maintenance::default(), &json!({"orders": sent}));
-        known.hear(&TopicMessage::parse(1, &message).unwrap()).unwrap();
-        assert_eq!(known.of("page"), [sent]);
     }
 }

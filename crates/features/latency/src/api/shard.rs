@@ -41,7 +41,7 @@ impl Shard {
 pub(super) struct Observer {
     /// Its name.
     monitor: String,
-    /// The URL of its web page; `null` if it has an older version, or serves its page only on loopback.
+    /// The URL of its web page; `null` if that is unknown, or only on loopback.
     url: Option<String>,
 }
 

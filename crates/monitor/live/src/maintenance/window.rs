@@ -48,7 +48,7 @@ pub struct MaintenanceWindow {
     /// Set if its targets were chosen once, when it was added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub list: Option<Box<HostList>>,
-    /// Who added it, for people. Monitors of 0.10.0 neither record this nor pass it on.
+    /// Who added it, for people. Releases up to 0.10.0 did not record this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub author: Option<String>,
     /// Set if it silences an incident until that recovers. The parts of a list have the same value.
