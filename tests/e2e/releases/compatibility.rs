@@ -1,6 +1,7 @@
 //! What users of a released version rely on works in every later build. The files in
 //! `compatibility/` come from the builds of commits a0978bf (0.1.0), 3ca598b6 (0.2.0), 013ae201
-//! (0.8.0) and ad68c7ef (0.9.0), and of 0.3.0: add to them, but change nothing that they have.
+//! (0.8.0), ad68c7ef (0.9.0) and 67b41946 (0.11.0), and of 0.3.0: add to them, but change nothing
+//! that they have.
 
 use std::{
     fs,
