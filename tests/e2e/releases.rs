@@ -3,6 +3,7 @@
 mod compatibility;
 mod rolling_upgrade;
 mod storage_0_10_0;
+mod storage_0_11_0;
 mod storage_0_2_0;
 mod storage_0_3_0;
 mod storage_0_4_0;

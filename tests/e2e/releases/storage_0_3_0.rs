@@ -18,7 +18,7 @@ use heartprobe_tests::{
     repository, require_root,
     server::{Server, VALID},
 };
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::{
     paging::incidents::until_recorded,
@@ -43,10 +43,19 @@ impl Recording {
     fn file(&self, name: &str) -> PathBuf {
         repository("tests/e2e/releases").join(self.folder).join(name)
     }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.file(name)).unwrap()
+    }
+
+    /// Returns the released answers of the API by their paths.
+    pub fn answers(&self) -> Map<String, Value> {
+        serde_json::from_str(&self.read("answers.json")).unwrap()
+    }
 }
 
 /// Copies the storage, makes its verdicts fresh, and returns its configuration.
-fn copy_storage(recording: &Recording, to: &Path) -> String {
+pub fn copy_storage(recording: &Recording, to: &Path) -> String {
     run(Command::new("cp").arg("-RT").arg(recording.file("storage")).arg(to));
     // Its time says until when the history is complete, and git does not keep it.
     for events in fs::read_dir(to.join("events")).unwrap() {
@@ -76,6 +85,20 @@ fn alerts(scrape: &Scrape) -> Vec<String> {
         open.map(|sample| format!("{:?} {}", sample.labels, sample.value)).collect();
     alerts.sort();
     alerts
+}
+
+/// Checks that exactly the released alerts fire, and that the log has no complaint about the
+/// storage. Returns the scrape.
+pub fn assert_same_alerts(recording: &Recording, daemon: &Daemon<'_>) -> Scrape {
+    let scrape = daemon.scrape();
+    let released = Scrape::parse(&recording.read("metrics.txt"));
+    assert_eq!(alerts(&scrape), alerts(&released), "{}", daemon.log());
+    for complaint in
+        ["incident opened", "cannot read", "cannot use", "set aside", "too old", "damaged"]
+    {
+        assert_eq!(daemon.lines_with(complaint), [""; 0]);
+    }
+    scrape
 }
 
 /// The releases counted the outage of the known dead host as maintenance. Checks that this time
@@ -121,9 +144,7 @@ pub fn assert_continued_after_kill(recording: &Recording) -> Scrape {
     // Longer than it takes to judge every host, to open an incident, and to resolve one.
     let_pings_pass(&daemon, 16);
 
-    let read = |name| fs::read_to_string(recording.file(name)).unwrap();
-    let mut answers: Value = serde_json::from_str(&read("answers.json")).unwrap();
-    for (path, released) in answers.as_object_mut().unwrap() {
+    for (path, released) in &mut recording.answers() {
         let answer = daemon.json(path);
         // Version 0.3.0 did not record which of its windows were silences.
         if path.starts_with("report?by=") && recording.folder != "storage_0_3_0" {
@@ -134,13 +155,7 @@ pub fn assert_continued_after_kill(recording: &Recording) -> Scrape {
     }
     let behind = daemon.json(&format!("events?state=unknown&until={}", recording.until));
     assert_eq!(behind["events"][0]["behind"], true);
-    let scrape = daemon.scrape();
-    assert_eq!(alerts(&scrape), alerts(&Scrape::parse(&read("metrics.txt"))));
-    for complaint in
-        ["incident opened", "cannot read", "cannot use", "set aside", "too old", "damaged"]
-    {
-        assert_eq!(daemon.lines_with(complaint), [""; 0]);
-    }
+    let scrape = assert_same_alerts(recording, &daemon);
     net.fleet.ip(&format!("route del blackhole {DEAD_RACK} table local"));
     until_recorded(&messages, &["end rack=r1"]);
     scrape
