@@ -65,8 +65,12 @@ pub trait FleetView {
         &[]
     }
 
-    /// Returns the condition of a host.
+    /// Returns the condition of a host, apart from its services and its probe.
     fn condition(&self, host: TargetIndex) -> HostCondition;
+
+    /// Returns each service that does not work on a host that answers, and its probe if that fails.
+    /// The tracker derives the symptoms `zombie` and `service` from these.
+    fn service_faults(&self, host: TargetIndex) -> Vec<ServiceFault>;
 
     /// Returns for how long a host has been [`HostCondition::Silent`] at the time of the step.
     fn silent_for(&self, _host: TargetIndex) -> Duration {
@@ -76,11 +80,6 @@ pub trait FleetView {
     /// Returns for how long a host that is down has announced that it restarts.
     fn restart_time(&self, _host: TargetIndex) -> Option<Duration> {
         None
-    }
-
-    /// Returns the services that do not work on a host that answers.
-    fn service_faults(&self, _host: TargetIndex) -> Vec<ServiceFault> {
-        Vec::new()
     }
 
     /// Returns whether a service, or else the host itself, has no verdict that shows a recovery,

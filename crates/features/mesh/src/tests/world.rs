@@ -309,6 +309,10 @@ impl FleetView for World {
         }
     }
 
+    fn service_faults(&self, _: TargetIndex) -> Vec<heartprobe_incidents::ServiceFault> {
+        Vec::new()
+    }
+
     fn cause(&self, _: TargetIndex) -> Option<Cause> {
         None
     }

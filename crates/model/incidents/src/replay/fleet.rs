@@ -211,13 +211,13 @@ impl FleetView for VirtualFleet {
         if self.maintenance.contains_key(&host) {
             return HostCondition::Maintenance;
         }
-        let symptoms = self.faults_of(host).map(|fault| &fault.symptom);
-        let symptoms = symptoms.filter(|symptom| symptom.since <= self.time);
-        let is_silent = self.faults_of(host).any(|fault| fault.silent <= self.time);
-        match symptoms.min_by_key(|symptom| (symptom.kind, symptom.since)) {
-            Some(symptom) => HostCondition::Symptom(symptom.clone()),
-            None if is_silent => HostCondition::Silent,
-            None => HostCondition::Well,
+        let deaths = self.faults_of(host).filter(|fault| fault.symptom.kind == IncidentKind::Down);
+        match deaths.min_by_key(|fault| fault.symptom.since) {
+            Some(fault) if fault.symptom.since <= self.time => {
+                HostCondition::Symptom(fault.symptom.clone())
+            }
+            Some(fault) if fault.silent <= self.time => HostCondition::Silent,
+            _ => HostCondition::Well,
         }
     }
 

@@ -123,6 +123,17 @@ fn rack_that_dies_behind_a_flapping_link_pages_while_the_link_flaps() {
 }
 
 #[test]
+fn replay_sees_each_dead_service_of_a_host() {
+    let mut trial = Trial::new(&fleet(400, false));
+    trial.fail([7], Some("app"), MINUTE, None);
+    trial.fail([7], Some("sidecar"), MINUTE, None);
+    assert_eq!(
+        trial.run_until(DAY).pages(),
+        ["7: not serving; the services app and sidecar are down"]
+    );
+}
+
+#[test]
 fn single_host_relapses_only_with_its_symptom() {
     for (service, pages) in [(None, 1), (Some("postgres"), 2)] {
         let mut trial = Trial::new(&fleet(400, false));

@@ -32,6 +32,10 @@ impl FleetView for Jobs {
         HostCondition::Well
     }
 
+    fn service_faults(&self, _: TargetIndex) -> Vec<crate::ServiceFault> {
+        Vec::new()
+    }
+
     fn cause(&self, _: TargetIndex) -> Option<Cause> {
         None
     }

@@ -64,6 +64,10 @@ impl FleetView for LossyFleet {
         &self.scopes
     }
 
+    fn service_faults(&self, _: TargetIndex) -> Vec<crate::ServiceFault> {
+        Vec::new()
+    }
+
     fn cause(&self, _: TargetIndex) -> Option<Cause> {
         None
     }

@@ -15,7 +15,7 @@ use probe_common::index::TargetIndex;
 
 use crate::{
     Domains, FleetView, Headline, HostCondition, Incident, IncidentKind, IncidentSettings, Role,
-    SavedIncidents, Step, Symptom, Tracker, text::Locale,
+    SavedIncidents, ServiceFault, ServiceState, Step, Symptom, Tracker, text::Locale,
 };
 
 /// Between two steps, ms.
@@ -73,6 +73,20 @@ fn time_to_critical(host: u32, lag: u64) -> u64 {
     (u64::from(host) * 1_237 + lag) % INTERVAL + INTERVAL + 1_000
 }
 
+/// Splits the symptom of a host into what a view reports: its own condition, and a dead probe for a
+/// zombie or the dead service `app`.
+pub fn readings(condition: HostCondition) -> (HostCondition, Vec<ServiceFault>) {
+    match condition {
+        HostCondition::Symptom(Symptom { kind, since, .. }) if kind.is_of_services() => {
+            let name = if kind == IncidentKind::Zombie { ServiceFault::PROBE } else { "app" };
+            let fault =
+                ServiceFault { name: name.into(), state: ServiceState::Dead, since: Some(since) };
+            (HostCondition::Well, vec![fault])
+        }
+        condition => (condition, Vec::new()),
+    }
+}
+
 /// The hosts as one monitor sees them.
 struct View<'a> {
     hosts: &'a Hosts,
@@ -83,6 +97,18 @@ struct View<'a> {
     /// When it started without its storage, which dates the verdicts of earlier outages.
     wiped: u64,
     unannounced: Vec<u64>,
+}
+
+impl View<'_> {
+    fn readings(&self, host: TargetIndex) -> (HostCondition, Vec<ServiceFault>) {
+        readings(match self.hosts.condition(self.hosts.name(host), self.lag) {
+            HostCondition::Well if self.is_starting => HostCondition::Unknown,
+            HostCondition::Symptom(symptom) => {
+                HostCondition::Symptom(Symptom { since: symptom.since.max(self.wiped), ..symptom })
+            }
+            condition => condition,
+        })
+    }
 }
 
 impl FleetView for View<'_> {
@@ -99,13 +125,11 @@ impl FleetView for View<'_> {
     }
 
     fn condition(&self, host: TargetIndex) -> HostCondition {
-        match self.hosts.condition(self.hosts.name(host), self.lag) {
-            HostCondition::Well if self.is_starting => HostCondition::Unknown,
-            HostCondition::Symptom(symptom) => {
-                HostCondition::Symptom(Symptom { since: symptom.since.max(self.wiped), ..symptom })
-            }
-            condition => condition,
-        }
+        self.readings(host).0
+    }
+
+    fn service_faults(&self, host: TargetIndex) -> Vec<ServiceFault> {
+        self.readings(host).1
     }
 
     fn silent_for(&self, host: TargetIndex) -> Duration {

@@ -175,7 +175,7 @@ impl Clocks {
         let had_only_paged_services =
             state.lacks_only_services() && state.has_only_paged_services();
         let mut is_changed = state.services.update(faults.as_deref(), &state.history, step, clock);
-        if let Some(symptom) = state.hidden_symptom(&condition, step.time) {
+        if let Some(symptom) = state.derived_symptom(&condition, (clock, step.time)) {
             condition = HostCondition::Symptom(symptom);
         }
         is_changed |= condition != state.condition;

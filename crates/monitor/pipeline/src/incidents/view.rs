@@ -184,7 +184,7 @@ impl<'a> LiveView<'a> {
         })
     }
 
-    /// Returns the condition of a host that answers, and whose services live: its worst symptom, or else what is suspected.
+    /// Returns the condition of a host that answers: its worst symptom, or else what is suspected.
     fn of_responsive(&self, host: TargetIndex, verdict: Verdict) -> HostCondition {
         let local = if self.flapping.contains(&host) {
             Some(self.symptom(IncidentKind::Flapping, None))
@@ -238,9 +238,10 @@ impl<'a> LiveView<'a> {
             {
                 return HostCondition::Silent;
             }
-            return self.of_services(host).unwrap_or_else(|| {
-                HostCondition::Symptom(self.symptom(IncidentKind::Disputed, Some(verdict)))
-            });
+            if self.awaits_siblings(host) {
+                return HostCondition::Unknown;
+            }
+            return HostCondition::Symptom(self.symptom(IncidentKind::Disputed, Some(verdict)));
         }
         if is_alive { HostCondition::Unknown } else { HostCondition::Silent }
     }
@@ -384,14 +385,14 @@ impl FleetView for LiveView<'_> {
                 _ => self.unwatched(Symptom::UNREACHABLE, verdict),
             },
             State::Zombie if self.has_outdated_verdict(host) => HostCondition::Unknown,
-            State::Zombie if self.probe_fails(host) => of(IncidentKind::Zombie, Some(verdict)),
-            State::Zombie => {
-                self.of_services(host).unwrap_or_else(|| self.of_responsive(host, verdict))
+            State::Zombie if self.awaits_siblings(host) && !self.probe_fails(host) => {
+                HostCondition::Unknown
             }
+            State::Zombie => self.of_responsive(host, verdict),
             State::Critical => self.of_critical(host, fleet.class_of(target), verdict),
             State::Pending if fleet.judges(host) => HostCondition::Unknown,
             // It becomes a zombie with its next reply.
-            State::Up | State::Overloaded if self.of_services(host).is_some() => {
+            State::Up | State::Overloaded if self.last_death(host).is_some() => {
                 HostCondition::Unknown
             }
             State::Up | State::Overloaded => match self.hidden_service(host) {

@@ -9,7 +9,10 @@ use probe_common::index::{ClassIndex, TargetIndex};
 use rand::{RngExt as _, rngs::SmallRng, seq::IndexedRandom as _};
 
 use super::checker::Host;
-use crate::{Domains, FleetView, HostCondition, IncidentKind, Measurement, Symptom};
+use crate::{
+    Domains, FleetView, HostCondition, IncidentKind, Measurement, ServiceFault, Symptom,
+    tests::world::readings,
+};
 
 /// Values of `incident_after` and `incident_backoff`.
 const WAITS: [[u64; 2]; 6] = [[0, 0], [0, 300], [60, 60], [120, 300], [300, 300], [900, 900]];
@@ -287,7 +290,11 @@ impl FleetView for RandomFleet {
     }
 
     fn condition(&self, host: TargetIndex) -> HostCondition {
-        self.conditions[host.get() - self.shift].clone()
+        readings(self.conditions[host.get() - self.shift].clone()).0
+    }
+
+    fn service_faults(&self, host: TargetIndex) -> Vec<ServiceFault> {
+        readings(self.conditions[host.get() - self.shift].clone()).1
     }
 
     fn is_unannounced_elsewhere(&self, host: TargetIndex) -> bool {

@@ -26,13 +26,6 @@ pub struct GivenVerdicts {
     checks: BTreeMap<u32, FailedCheck>,
 }
 
-impl GivenVerdicts {
-    fn name(&self, host: TargetIndex, name: &str) -> Arc<str> {
-        let mut names = self.fleet().services_of(host).map(|(_, service)| &service.name);
-        names.find(|known| ***known == *name).unwrap().clone()
-    }
-}
-
 impl FleetView for GivenVerdicts {
     fn fleet(&self) -> &Arc<Fleet> {
         self.domains.fleet()
@@ -52,18 +45,8 @@ impl FleetView for GivenVerdicts {
     }
 
     fn condition(&self, host: TargetIndex) -> HostCondition {
-        let faults = self.faults.range((host.0, "")..(host.0 + 1, ""));
-        let dead: Vec<_> = faults.filter(|(_, fault)| fault.0 == ServiceState::Dead).collect();
-        let last = dead.iter().map(|(_, fault)| fault.1).max();
-        let (kind, service, since) = match (self.down.get(&host.0), &dead[..], last) {
-            (Some(&since), ..) => (IncidentKind::Down, None, since),
-            (_, [(only, _)], Some(since)) => {
-                (IncidentKind::Service, Some(self.name(host, only.1)), since)
-            }
-            (.., Some(since)) => (IncidentKind::Zombie, None, since),
-            (.., None) => return HostCondition::Well,
-        };
-        HostCondition::Symptom(Symptom { kind, service, since })
+        let down = |&since| Symptom { kind: IncidentKind::Down, service: None, since };
+        self.down.get(&host.0).map(down).map_or(HostCondition::Well, HostCondition::Symptom)
     }
 
     fn service_faults(&self, host: TargetIndex) -> Vec<ServiceFault> {

@@ -177,15 +177,6 @@ impl HostState {
             HostCondition::Symptom(symptom) => Some(symptom),
             _ => None,
         };
-        let dated = symptom.map(|symptom| {
-            let began = self.services.restart_began().filter(|_| symptom.kind.is_of_services());
-            let age = began.map(|began| clock.saturating_sub(began).as_millis() as u64);
-            Symptom {
-                since: age.map_or(symptom.since, |age| step.time.saturating_sub(age)),
-                ..symptom.clone()
-            }
-        });
-        let symptom = dated.as_ref();
         let is_same = |last: &Symptom| {
             symptom.is_some_and(|current| {
                 (last.kind, &last.service) == (current.kind, &current.service)
@@ -240,37 +231,30 @@ impl HostState {
         };
     }
 
-    /// Returns the symptom that only the clocks show: a service that keeps restarting, or a host
-    /// that is never listed for long enough to get a verdict.
-    pub(super) fn hidden_symptom(&self, condition: &HostCondition, time: u64) -> Option<Symptom> {
-        let Topic { kind, service } = match condition {
+    /// Returns the symptom that dead services give a host with this `condition`, or that of a host
+    /// which is never listed for long enough to get a verdict.
+    pub(super) fn derived_symptom(
+        &self,
+        condition: &HostCondition,
+        (clock, time): (Clock, u64),
+    ) -> Option<Symptom> {
+        let (topic, since) = match condition {
             HostCondition::Unknown | HostCondition::Silent => {
-                (self.history.unjudged_listings >= MAX_UNJUDGED_LISTINGS).then(|| Topic {
-                    kind: IncidentKind::Unwatched,
-                    service: Some(Symptom::UNREACHABLE.into()),
-                })?
+                if self.history.unjudged_listings < MAX_UNJUDGED_LISTINGS {
+                    return None;
+                }
+                let cause = Some(Symptom::UNREACHABLE.into());
+                (Topic { kind: IncidentKind::Unwatched, service: cause }, clock)
             }
-            HostCondition::Symptom(symptom)
-                if symptom.kind.is_silence() || symptom.kind == IncidentKind::Zombie =>
-            {
-                return None;
-            }
-            // Its name is shared by all hosts, which makes topics cheap to compare.
-            HostCondition::Symptom(symptom)
-                if symptom.kind == IncidentKind::Service
-                    && self.services.dead().eq(&symptom.service) =>
-            {
-                return None;
-            }
-            _ => self.services.symptom()?,
+            HostCondition::Symptom(symptom) if symptom.kind.is_silence() => return None,
+            _ => (self.services.symptom()?, self.services.last_failure()?),
         };
-        let since = match (condition, &self.condition) {
-            (HostCondition::Symptom(symptom), _) | (_, HostCondition::Symptom(symptom))
-                if symptom.kind.is_outage() =>
-            {
-                symptom.since
+        let Topic { kind, service } = topic;
+        let since = match &self.condition {
+            HostCondition::Symptom(old) if (old.kind, &old.service) == (kind, &service) => {
+                old.since
             }
-            _ => time,
+            _ => time.saturating_sub(clock.saturating_sub(since).as_millis() as u64),
         };
         Some(Symptom { kind, service, since })
     }

@@ -157,27 +157,12 @@ impl ServiceClocks {
         host: TargetIndex,
         condition: &HostCondition,
     ) -> Option<Vec<ServiceFault>> {
-        let symptom = match condition {
-            HostCondition::Maintenance => return Some(Vec::new()),
-            HostCondition::Unknown | HostCondition::Silent => return None,
-            HostCondition::Symptom(symptom) if symptom.kind.is_silence() => return None,
-            HostCondition::Symptom(symptom) if symptom.kind.is_of_services() => symptom,
-            // A death counts only once the condition shows it.
-            _ => {
-                return Some(
-                    view.service_faults(host)
-                        .into_iter()
-                        .filter(|fault| fault.state != ServiceState::Dead)
-                        .collect(),
-                );
-            }
-        };
-        let mut faults = view.service_faults(host);
-        if faults.iter().all(|fault| fault.state != ServiceState::Dead) {
-            let name = symptom.service.clone().unwrap_or_else(|| ServiceFault::PROBE.into());
-            faults.push(ServiceFault { name, state: ServiceState::Dead, since: None });
+        match condition {
+            HostCondition::Maintenance => Some(Vec::new()),
+            HostCondition::Unknown | HostCondition::Silent => None,
+            HostCondition::Symptom(symptom) if symptom.kind.is_silence() => None,
+            _ => Some(view.service_faults(host)),
         }
-        Some(faults)
     }
 
     /// Starts and stops the clocks. Returns whether the state of a service has changed.
@@ -257,12 +242,10 @@ impl ServiceClocks {
         services.all(|service| !service.is_owed())
     }
 
-    /// Returns when the last of the dead services failed, if it announced a restart then. Its
-    /// verdict came much later, or is still to come.
-    pub fn restart_began(&self) -> Option<Clock> {
-        let dead = self.0.iter().filter(|service| service.is_dead());
-        let last = dead.max_by_key(|service| service.downtime.since())?;
-        last.downtime.since().filter(|_| last.has_restarted)
+    /// Returns when the last of the dead services failed. If it announced a restart then, its verdict
+    /// came much later, or is still to come.
+    pub fn last_failure(&self) -> Option<Clock> {
+        self.0.iter().filter(|service| service.is_dead()).filter_map(ServiceClock::since).max()
     }
 
     /// Returns whether a service without a page has lately announced a restart.
@@ -276,7 +259,11 @@ impl ServiceClocks {
 
     /// Returns the symptom that the dead services give their host.
     pub fn symptom(&self) -> Option<Topic> {
-        Topic::of_services(self.dead())
+        if self.is_dead(ServiceFault::PROBE) {
+            Some(Topic::ZOMBIE)
+        } else {
+            Topic::of_services(self.dead())
+        }
     }
 
     /// Returns the symptom that the host would have without the services that have paged.

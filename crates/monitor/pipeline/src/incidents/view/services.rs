@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use heartprobe_cluster::faults::Faults;
 use heartprobe_fleet::Service;
-use heartprobe_incidents::{HostCondition, IncidentKind, ServiceFault, ServiceState, Symptom};
+use heartprobe_incidents::{ServiceFault, ServiceState};
 use heartprobe_live::verdicts::Verdict;
 use heartprobe_os::clock;
 use heartprobe_verdicts::{cause::Cause, host::AGENT, verdict::State};
@@ -31,9 +31,13 @@ impl LiveView<'_> {
 
     pub(super) fn lacks_verdict(&self, host: TargetIndex, service: &str) -> bool {
         self.services(host).any(|(verdict, candidate)| {
-            *candidate.name == *service
-                && matches!(verdict.state(), State::Unknown | State::Pending)
-                && !self.is_up_at_another_address(candidate)
+            let is_in_doubt = || match verdict.state() {
+                State::Unknown | State::Pending => !self.is_up_at_another_address(candidate),
+                // It may be restarting, which only its observers hear.
+                State::Critical => self.overview.service_reading(candidate).is_none(),
+                _ => false,
+            };
+            *candidate.name == *service && is_in_doubt()
         })
     }
 
@@ -103,23 +107,17 @@ impl LiveView<'_> {
             .collect()
     }
 
-    /// Returns the condition of a live host with dead services; `None` if all of these are excused.
-    pub(super) fn of_services(&self, host: TargetIndex) -> Option<HostCondition> {
-        let dead: Vec<_> =
-            self.dead_services(host).filter(|(_, service)| !self.is_excused(service)).collect();
-        let &(verdict, service) = dead.iter().max_by_key(|(verdict, _)| verdict.since())?;
-        let is_overdue =
-            self.services(host).any(|(other, _)| other.bare_cause() == Cause::BeatsOverdue);
-        Some(if is_overdue && self.overview.own.age(verdict.since()) < SIBLING_WAIT {
-            HostCondition::Unknown
-        } else if dead.len() > 1 {
-            HostCondition::Symptom(self.symptom(IncidentKind::Zombie, Some(verdict)))
-        } else {
-            HostCondition::Symptom(Symptom {
-                service: Some(service.name.clone()),
-                ..self.symptom(IncidentKind::Service, Some(verdict))
-            })
-        })
+    /// Returns the newest verdict on a dead service of a host that no window excuses.
+    pub(super) fn last_death(&self, host: TargetIndex) -> Option<Verdict> {
+        let dead = self.dead_services(host).filter(|(_, service)| !self.is_excused(service));
+        dead.map(|(verdict, _)| verdict).max_by_key(|verdict| verdict.since())
+    }
+
+    /// Returns whether a service has just died, and another one of its host is about to.
+    pub(super) fn awaits_siblings(&self, host: TargetIndex) -> bool {
+        let is_new = |verdict: Verdict| self.overview.own.age(verdict.since()) < SIBLING_WAIT;
+        self.services(host).any(|(other, _)| other.bare_cause() == Cause::BeatsOverdue)
+            && self.last_death(host).is_some_and(is_new)
     }
 
     /// Returns whether a host is a zombie because of its reflector, port or URL.
@@ -175,10 +173,15 @@ impl LiveView<'_> {
                 since: (state == ServiceState::Dead).then(|| self.since(verdict)),
             })
         });
-        let probe = self.probe_fails(host).then(|| ServiceFault {
-            name: ServiceFault::PROBE.into(),
-            state: ServiceState::Dead,
-            since: None,
+        let probe = self.probe_fails(host).then(|| {
+            let verdict = self.overview.verdict(host);
+            // A verdict that a service began says nothing about when the probe failed.
+            let is_of_probe = verdict.bare_cause().dead_service().is_none();
+            ServiceFault {
+                name: ServiceFault::PROBE.into(),
+                state: ServiceState::Dead,
+                since: is_of_probe.then(|| self.since(verdict)),
+            }
         });
         faults.chain(probe).collect()
     }
