@@ -41,12 +41,14 @@ pub struct Clocks {
 }
 
 impl Clocks {
-    /// Reads the conditions that have changed. The `changed` hosts are read in any case.
+    /// Reads the hosts of which the view has `news`, or else all. The `changed` hosts are read in
+    /// any case.
     pub fn read(
         &mut self,
         step: &Step<'_>,
         inventory: &Inventory,
         judged: &FirstVerdicts,
+        news: Option<Vec<TargetIndex>>,
         mut changed: Vec<TargetIndex>,
         clock: Clock,
     ) -> Readings {
@@ -58,7 +60,7 @@ impl Clocks {
         changed.append(&mut self.lapsed);
         let mut up = judged.up.clone();
         let mut candidates =
-            step.view.changed().unwrap_or_else(|| [self.all.hosts(), step.view.unwell()].concat());
+            news.unwrap_or_else(|| [self.all.hosts(), step.view.unwell()].concat());
         candidates.extend(&changed);
         sort(&mut candidates);
         for host in candidates {

@@ -29,7 +29,7 @@ use super::{
     values::{Clock, Decision, History, Past, ServiceClocks, Step, group_of, has, sort},
 };
 use crate::{
-    HostCondition, IncidentSettings,
+    HostCondition, IncidentSettings, ServiceFault, ServiceState,
     register::{ADDRESS_REUSE, Marks, Match, REST, Register},
 };
 
@@ -79,6 +79,9 @@ pub struct Inventory {
     /// The hosts before their first verdict, in ascending order.
     /// At a start these are all hosts, for which a clock each would be too large.
     pub unjudged: Vec<Listing>,
+    /// Those of them that count as well, but have yet to answer. No change of their condition reports
+    /// that answer. `None`: all must be read, because the fleet has changed.
+    unconfirmed: Option<Vec<TargetIndex>>,
     heritage: Heritage,
     /// The groups whose lists have been unread since the start; `None` before the first fleet.
     loading: Option<BTreeSet<Arc<str>>>,
@@ -153,6 +156,7 @@ impl Inventory {
         let fleet = &change.new;
         let owed = self.dismiss(departures, clock);
         self.fleet = fleet.clone();
+        self.unconfirmed = None;
         self.settings = step.settings.clone();
         self.records.retain_groups(fleet);
         self.recount = Some(clock);
@@ -275,29 +279,52 @@ impl Inventory {
         self.unjudged.sort_unstable_by_key(|new| new.0);
     }
 
-    /// Takes out the added hosts that have their first verdict. `inherited` returns a host's clock.
+    /// Takes out the added hosts that have their first verdict. Only the `changed` ones can have
+    /// one; `None`: any. `inherited` returns a host's clock.
     pub fn take_judged(
         &mut self,
         step: &Step<'_>,
+        changed: Option<&[TargetIndex]>,
         inherited: impl Fn(TargetIndex) -> Option<History>,
     ) -> FirstVerdicts {
         let mut judged = FirstVerdicts::default();
-        self.unjudged.retain(|&(host, past, boot)| {
+        let unconfirmed = self.unconfirmed.replace(Vec::new());
+        let mut hosts = match changed.zip(unconfirmed) {
+            _ if self.unjudged.is_empty() => return judged,
+            Some((changed, unconfirmed)) => [changed, &unconfirmed].concat(),
+            None => self.unjudged.iter().map(|listing| listing.0).collect(),
+        };
+        sort(&mut hosts);
+        hosts.retain(|&host| {
+            let Some(History { past, boot, .. }) = self.unjudged(host) else {
+                return false;
+            };
+            let is_dead = |fault: &ServiceFault| fault.state == ServiceState::Dead;
             match step.view.condition(host) {
                 HostCondition::Unknown
                     if inherited(host).unwrap_or_default().unjudged_listings
                         < MAX_UNJUDGED_LISTINGS =>
                 {
-                    return true;
+                    return false;
                 }
-                HostCondition::Well if !step.view.has_answered(host) => return true,
+                HostCondition::Well if step.view.service_faults(host).iter().any(is_dead) => {
+                    judged.others.push((host, past, boot));
+                }
+                HostCondition::Well if !step.view.has_answered(host) => {
+                    self.unconfirmed.get_or_insert_default().push(host);
+                    return false;
+                }
                 HostCondition::Well if inherited(host).is_none() && !boot.is_zero() => {
                     judged.up.push(host);
                 }
                 _ => judged.others.push((host, past, boot)),
             }
-            false
+            true
         });
+        let mut gone = hosts.into_iter().peekable();
+        if gone.peek().is_some() {
+            self.unjudged.retain(|listing| gone.next_if_eq(&listing.0).is_none());
+        }
         if self.unjudged.is_empty() {
             self.unjudged = Vec::new();
         }

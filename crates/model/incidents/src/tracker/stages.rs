@@ -67,10 +67,11 @@ impl Stages {
         let known = KnownHosts::new(&self.inventory, &self.clocks);
         moved.extend(self.due.groups.elastic.release(known, clock));
         let inherited = |host| Some(self.clocks.get(host)?.history);
-        let judged = self.inventory.take_judged(step, inherited);
+        let news = step.view.changed();
+        let judged = self.inventory.take_judged(step, news.as_deref(), inherited);
 
         // 2. Clocks.
-        let readings = self.clocks.read(step, &self.inventory, &judged, moved, clock);
+        let readings = self.clocks.read(step, &self.inventory, &judged, news, moved, clock);
         let is_recounted = self.count_removed(&readings.up);
 
         // The incidents of earlier steps say which hosts they still cover.

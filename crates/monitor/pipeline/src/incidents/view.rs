@@ -108,7 +108,9 @@ impl<'a> LiveView<'a> {
         finder.find_again(&excused);
         // No change of a verdict reports that a ping has confirmed it.
         let mut outdated = self.changed.clone().unwrap_or_else(|| self.overview.not_up());
-        outdated.retain(|&host| self.has_outdated_verdict(host));
+        // Nor that the stored windows have been read.
+        let awaits_windows = self.awaits_windows();
+        outdated.retain(|&host| awaits_windows || self.has_outdated_verdict(host));
         finder.find_again(&outdated);
     }
 
