@@ -111,15 +111,16 @@ fn stuck_host_of_any_batch_in_rack_order_pages_alone() {
         let mut trial = Trial::new(&changed(&fleet(200, false), |fleet| {
             fleet.classes[0].incident_after = Duration::from_mins(5);
             fleet.classes[0].shared_incident_after = Duration::from_mins(5);
+            // A batch would now and then be half of the hosts with one kernel in its rack.
+            let sets = fleet.labels.iter();
+            let racks = sets.map(|set| set.iter().filter(|label| *label.0 == *"rack").cloned());
+            fleet.labels = racks.map(Iterator::collect).collect();
         }));
         for batch in 0..40 {
             trial.fail(5 * batch..5 * batch + 5, None, MINUTE + 120 * u64::from(batch), Some(110));
         }
         trial.kill([stuck], MINUTE + 120 * u64::from(stuck / 5));
-        // One batch happens to be half of the hosts with its kernel in its rack.
-        let mut pages = trial.run_until(DAY).pages();
-        pages.retain(|page| !page.starts_with("kernel=0,rack=4: 4 of 6"));
-        assert_eq!(pages, [format!("{stuck}: down")]);
+        assert_eq!(trial.run_until(DAY).pages(), [format!("{stuck}: down")]);
     }
 }
 
