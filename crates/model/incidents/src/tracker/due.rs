@@ -155,8 +155,12 @@ impl Due {
             Some((topic, state)) => self.waiting.note(host, topic, state, clock),
             None => self.waiting.remove(fleet, host, clock),
         }
-        if let Some((candidate, _)) = self.waiting.hosts.get_mut(&host).zip(cover) {
-            candidate.need = Need::StillDown;
+        if let Some(candidate) = self.waiting.hosts.get_mut(&host) {
+            candidate.need = match cover {
+                Some(Cover::StillDown) => Need::StillDown,
+                Some(Cover::Lapsed) => Need::Orphan,
+                _ => candidate.need,
+            };
         }
         if let Some(candidate) = self.waiting.hosts.get_mut(&host).filter(|_| is_elastic) {
             let is_excused = match candidate.need {

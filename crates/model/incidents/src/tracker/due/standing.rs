@@ -88,13 +88,12 @@ pub fn derive(
                     Standing::Elastic
                 }
                 (Some(Cover::Explained(Pattern::NeverAnswered)), _) => Standing::Stale,
-                (Some(_), _) => Standing::Announced,
-                (None, Some(candidate)) if candidate.is_unannounced(clock) => match candidate.phase
-                {
+                (Some(Cover::Explained(_) | Cover::StillDown), _) => Standing::Announced,
+                (_, Some(candidate)) if candidate.is_unannounced(clock) => match candidate.phase {
                     Phase::Gathering => Standing::Gathering,
                     _ => Standing::Unannounced,
                 },
-                (None, _) => Standing::Pending,
+                _ => Standing::Pending,
             }
         }
         Occasion::Gathered => {

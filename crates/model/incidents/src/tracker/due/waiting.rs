@@ -29,7 +29,8 @@ pub enum Phase {
 pub enum Need {
     Failure,
     NeverAnswered,
-    /// Another monitor has ended its incident.
+    /// Its incident covers it no longer: another monitor has ended that, or a relapse has lasted.
+    /// A page that was sent meanwhile may have counted it.
     Orphan,
     /// The other hosts of its incident have recovered.
     StillDown,

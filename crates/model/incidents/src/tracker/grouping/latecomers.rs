@@ -50,12 +50,18 @@ impl Latecomers {
             };
         }
         machines.sort_unstable();
-        let recent = recent(facts.open, facts.clock, window).filter(|(_, open)| {
-            !hosts.is_empty() && open.takes_hosts() && open.headline().is_of_hosts()
-        });
-        let mut recent: Vec<_> = recent.map(|(at, _)| at).collect();
-        recent.sort_by_key(|&at| facts.open[at].headline().width());
-        Self { incidents: recent, hosts, machines }
+        let mut incidents = Vec::new();
+        if !hosts.is_empty() {
+            incidents.extend((0..facts.open.len()).rev().filter(|&at| {
+                let open = &facts.open[at];
+                let is_recent = clock.saturating_sub(open.began) <= window;
+                (is_recent || open.excuse(None, clock).is_some())
+                    && open.takes_hosts()
+                    && open.headline().is_of_hosts()
+            }));
+        }
+        incidents.sort_by_key(|&at| facts.open[at].headline().width());
+        Self { incidents, hosts, machines }
     }
 
     /// Returns the hosts that belong to the incident at this position, and still wait.
@@ -110,6 +116,7 @@ fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool
     let past = facts.clocks.history(host).past;
     let is_recent = facts.clock <= open.opened + verdict_window(facts, host);
     let was_missed = open.is_adopted && open.opened <= facts.watching;
+    let is_excused = || open.excuse(facts.clocks.down_since(host), facts.clock).is_some();
     let has_one_cause =
         reported_half(headline) || !headline.scope.is_unbounded() && headline.rule != Rule::Backoff;
 
@@ -126,6 +133,7 @@ fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool
             let is_late = facts.clock <= open.opened + verdict_window(facts, host) / 4;
             is_late || reported_half(headline) || candidate.need == Need::Orphan
         }
+        Need::Failure if reported_half(headline) && is_excused() => true,
         _ if was_missed && past != Past::NeverAnswered && is_undated(facts, host) => true,
         _ if !failed_with(facts, headline, open.opened, host) => false,
         Need::NeverAnswered => is_recent && headline.rule == Rule::HalfUnanswered,

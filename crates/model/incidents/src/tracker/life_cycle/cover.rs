@@ -55,6 +55,8 @@ pub fn update(
             members::hand_over(&mut open[at], &id, &successor.headline);
         } else if state == State::Owed(Debt::StillDown) {
             covers.entry(host).or_insert(Cover::StillDown);
+        } else if state == State::Owed(Debt::LastingRelapse) {
+            covers.entry(host).or_insert(Cover::Lapsed);
         }
     }
     covers

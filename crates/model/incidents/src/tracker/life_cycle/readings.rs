@@ -47,7 +47,8 @@ impl Reader<'_> {
         {
             return (Reading::Hidden, true);
         }
-        if kind.is_silence() && !row.state.is_released() && self.may_be_starting(host) {
+        let is_unproven = || self.may_be_starting(host) || self.is_newly_disputed(host);
+        if kind.is_silence() && !row.state.is_released() && is_unproven() {
             return (Reading::Unproven, true);
         }
         (Reading::Works, false)
@@ -169,6 +170,12 @@ impl Reader<'_> {
         self.clock < clocks.history(host).silence.ended() + STARTING
             && (*clocks.condition(host) == HostCondition::Unknown
                 || services.any(|name| self.step.view.is_in_doubt(host, Some(name))))
+    }
+
+    /// A dying host passes through a dispute if the monitors lose it at different times.
+    fn is_newly_disputed(&self, host: TargetIndex) -> bool {
+        matches!(self.condition(host), HostCondition::Symptom(symptom)
+            if symptom.kind == IncidentKind::Disputed && self.step.age_of(symptom.since) < STARTING)
     }
 
     fn of_service(&self, open: &OpenIncident, host: TargetIndex, name: &str, row: &Row) -> Reading {

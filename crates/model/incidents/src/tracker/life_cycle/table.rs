@@ -34,10 +34,7 @@ pub fn refresh(
 ) -> Refreshed {
     let readings: Vec<_> = open.rows.iter().map(|(id, row)| read(open, id, row)).collect();
     let relapse = find_relapse(open, &readings, &verdict, clock, linger);
-    open.relapse_end = match relapse {
-        Relapse::Confirmed(until) => Some(until),
-        _ => None,
-    };
+    open.relapse = relapse;
     let review = Review { clock, linger, relapse };
 
     let mut refreshed = Refreshed::default();
@@ -122,14 +119,14 @@ fn find_relapse(
     if !has_deadline {
         return Relapse::Joins;
     }
-    let first_verdict = || {
-        let verdicts = again.filter_map(|(id, row)| {
-            let verdict = verdict(id);
-            row.may_relapse(verdict, clock).then_some(verdict)?
-        });
-        verdicts.min().unwrap_or(clock)
-    };
-    Relapse::Confirmed(open.relapse_end.unwrap_or_else(|| first_verdict() + linger))
+    if let Relapse::Confirmed(_) = open.relapse {
+        return open.relapse;
+    }
+    let verdicts = again.filter_map(|(id, row)| {
+        let verdict = verdict(id);
+        row.may_relapse(verdict, clock).then_some(verdict)?
+    });
+    Relapse::Confirmed(verdicts.min().unwrap_or(clock) + linger)
 }
 
 /// Counts the subjects whose last affected row has `ended`, each with whether it was withdrawn.

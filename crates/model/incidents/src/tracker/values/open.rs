@@ -8,10 +8,13 @@ use heartprobe_verdicts::check_failure::FailedCheck;
 use probe_common::index::TargetIndex;
 
 use super::{
-    row::{Check, FaultId, Row, Subject},
+    row::{Check, FaultId, Relapse, Row, State, Subject, is_recent},
     step::{Clock, START},
 };
-use crate::{Headline, Incident, Pattern, tracker::compat};
+use crate::{
+    Headline, Incident, Pattern,
+    tracker::{compat, thresholds::MAX_VERDICT_WAIT},
+};
 
 /// How many references it keeps.
 pub const REFERENCES: usize = 10;
@@ -39,6 +42,8 @@ pub enum Cover {
     Explained(Pattern),
     /// A page has counted the host, which has stayed down after most others recovered.
     StillDown,
+    /// The host was excused as part of a relapse, which has lasted.
+    Lapsed,
 }
 
 /// How the failures of an incident arrive.
@@ -66,8 +71,8 @@ pub struct OpenIncident {
     pub is_adopted: bool,
     /// Whether nearly all members have been well since the last time that most were down.
     pub has_ebbed: bool,
-    /// Until when the rows of its present relapse are excused.
-    pub relapse_end: Option<Clock>,
+    /// What its last review has found.
+    pub relapse: Relapse,
     /// Since when half of its hosts have been back at some time. A relapse does not change that.
     pub returned: Option<Clock>,
     /// When a timer of it expires.
@@ -113,7 +118,7 @@ impl OpenIncident {
             opened: START,
             is_adopted: false,
             has_ebbed: false,
-            relapse_end: None,
+            relapse: Relapse::No,
             returned: None,
             next_review: None,
             recovered: None,
@@ -237,8 +242,19 @@ impl OpenIncident {
     /// Returns whether new failures can join it: it has not recovered, and the last one arrived
     /// within `window`.
     pub fn is_live(&self, clock: Clock, window: Duration) -> bool {
-        let is_recent = |last: Clock| clock.saturating_sub(last) <= window;
-        self.takes_hosts() && self.wave.last_arrival.is_some_and(is_recent)
+        let is_within = |last: Clock| clock.saturating_sub(last) <= window;
+        self.takes_hosts() && self.wave.last_arrival.is_some_and(is_within)
+    }
+
+    /// Returns the state of a further host that fails with its relapse, and has had its `verdict`
+    /// since then.
+    pub fn excuse(&self, verdict: Option<Clock>, clock: Clock) -> Option<State> {
+        match self.relapse {
+            _ if !is_recent(verdict, clock) => None,
+            Relapse::Possible => Some(State::Suspect { until: clock + MAX_VERDICT_WAIT }),
+            Relapse::Confirmed(until) if clock < until => Some(State::Excused { until }),
+            _ => None,
+        }
     }
 
     /// Returns whether it has neither recovered nor been succeeded.

@@ -69,7 +69,7 @@ pub enum Reading {
     LeftBehind,
     /// The host is heard again, but a service is dead. It may still be starting.
     Starting,
-    /// The host is heard again, but a service has no verdict yet.
+    /// The host is heard again, but a service has no verdict yet, or the monitors disagree.
     Unproven,
     /// Something else hides whether it works.
     Hidden,
@@ -223,8 +223,7 @@ impl Row {
     /// Returns whether its failure with a `verdict` at that time can be part of a relapse. A row
     /// that has long been owed a page has failed by itself.
     pub fn may_relapse(&self, verdict: Option<Clock>, clock: Clock) -> bool {
-        let is_recent = verdict.is_none_or(|verdict| clock <= verdict + RELAPSE_SPREAD);
-        self.state.is_released() && (is_recent || !self.state.is_owed())
+        self.state.is_released() && (is_recent(verdict, clock) || !self.state.is_owed())
     }
 
     /// Applies a reading. `verdict` returns since when a failing row has had its verdict.
@@ -304,4 +303,10 @@ impl Row {
             _ => State::Owed(Debt::NewFailure),
         }
     }
+}
+
+/// Returns whether a failure with a `verdict` at that time, or without one, is new enough to be
+/// part of a relapse that begins now.
+pub fn is_recent(verdict: Option<Clock>, clock: Clock) -> bool {
+    verdict.is_none_or(|verdict| clock <= verdict + RELAPSE_SPREAD)
 }
