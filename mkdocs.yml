@@ -25,6 +25,7 @@ nav:
       - guides/prometheus.md
       - guides/chat.md
       - guides/sites.md
+      - guides/paging.md
       - guides/fewer-alerts.md
       - guides/maintenance.md
       - guides/agent.md

@@ -46,7 +46,7 @@ defaults:
   up_after: 1             # good in a row, to be up again
   confirm_interval: off   # or 500ms: ping a silent host again at once; detected within 7s, see docs/reference/verdicts.md
   # incident_after: 5m    # a lone host pages only when it has been down this long, see docs/reference/incidents.md
-  # incident_backoff: 5m  # and this much longer after three pages for its group
+  # incident_backoff: 5m  # and this much longer after three such pages for its group
   # shared_incident_after: 5m  # the wait of a few hosts that fail together
   port: 4862              # UDP port of the reflectors
 

@@ -374,7 +374,7 @@ fn every_alertmanager_has_an_alert_until_its_incident_ends() {
     let _first = start(0);
 
     // The example of the documentation.
-    let document = include_str!("../../../docs/reference/incidents.md");
+    let document = include_str!("../../../docs/reference/actions.md");
     let (_, example) = document.split_once("  - name: alertmanager\n").unwrap();
     let (example, _) = example.split_once("```").unwrap();
     let example = example
