@@ -34,13 +34,11 @@ pub(super) fn is_outage_in(incident: &Incident, window: &Range<u64>) -> bool {
 
 /// Returns the services whose failure an incident reports; none if it is about whole hosts.
 pub(super) fn failed_services(incident: &Incident) -> Vec<&str> {
-    match incident.headline.kind {
-        IncidentKind::Service => Vec::from_iter(incident.headline.service.as_deref()),
-        IncidentKind::Zombie if !incident.services.contains(ServiceFault::PROBE) => {
-            incident.services.iter().map(String::as_str).collect()
-        }
-        _ => Vec::new(),
+    if !incident.headline.kind.is_of_services() || incident.services.contains(ServiceFault::PROBE) {
+        return Vec::new();
     }
+    let services = incident.headline.service.iter().chain(&incident.services);
+    services.map(String::as_str).collect()
 }
 
 /// Returns the incidents that name each host.

@@ -270,7 +270,7 @@ pub struct Incident {
     pub withdrawn: u32,
     /// The groups of all its members.
     pub groups: BTreeSet<String>,
-    /// For the kind `zombie`: the services that it has reported, on any of its hosts.
+    /// The dead services that it has reported on any of its hosts, besides that of its headline.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub services: BTreeSet<String>,
     /// The label values of all its members.

@@ -67,7 +67,7 @@ fn is_related(run: &[Arc<ActionRecord>], incident: &Incident) -> bool {
         return true;
     }
     if let Some(failed) = &headline.service {
-        return services.any(|service| service == failed);
+        return services.any(|service| service == failed || incident.services.contains(service));
     }
     if headline.kind == IncidentKind::Zombie {
         // A stored incident may not name its services.

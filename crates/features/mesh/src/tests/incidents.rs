@@ -131,6 +131,23 @@ fn cut_is_one_incident_from_beginning_to_end() {
 }
 
 #[test]
+fn cut_that_returns_and_lasts_pages_again() {
+    let mut world = World::warm(SHAPE, 1);
+    world.faults.push(uplink(SHAPE, 1, 1.0));
+    world.run(60);
+    world.faults.clear();
+    while world.tracker.open()[0].recovered.is_none() {
+        world.run(1);
+    }
+    world.faults.push(uplink(SHAPE, 1, 1.0));
+    world.run(25);
+    assert_eq!(world.tracker.open()[0].recovered, None);
+    assert_eq!(world.history(), ["partition rack=r1<>*"]);
+    world.run(90);
+    assert_eq!(world.history(), ["partition rack=r1<>*"; 2]);
+}
+
+#[test]
 fn loss_is_one_incident_from_beginning_to_end() {
     for seed in 0..10 {
         let mut world = World::warm(SHAPE, seed);

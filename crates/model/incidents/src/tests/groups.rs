@@ -32,6 +32,20 @@ fn elastic_group_pages_only_below_its_minimum() {
 }
 
 #[test]
+fn group_pages_again_if_it_stays_below_its_minimum_after_a_relapse() {
+    for (lasts, expected) in [
+        (4 * MINUTE, &["3 min_up group=ldap"][..]),
+        (20 * MINUTE, &["3 min_up group=ldap", "12 min_up group=ldap"]),
+    ] {
+        let mut trial = Trial::new(&elastic(10));
+        trial.kill(0..20, MINUTE);
+        trial.fail([20], None, MINUTE, Some(4 * MINUTE));
+        trial.fail([20], None, 7 * MINUTE, Some(lasts));
+        assert_eq!(pages(&mut trial), expected);
+    }
+}
+
+#[test]
 fn ambiguous_names_have_their_group_in_pages_but_not_in_the_label() {
     let fleet = changed(&with_ldap(0..30), |fleet| {
         fleet.targets[3].as_mut().unwrap().name = Name::Given("2500".into());

@@ -222,6 +222,22 @@ fn page_of_a_job_that_has_mostly_recovered_covers_only_a_relapse() {
 }
 
 #[test]
+fn job_that_keeps_failing_on_many_hosts_after_a_relapse_pages_again() {
+    let mut tracker = tracker();
+    let mut ids = std::collections::BTreeMap::new();
+    for (seconds, failing) in [(1..60, 20), (60..120, 1), (120..500, 20)] {
+        for second in seconds {
+            for open in step_with(&mut tracker, second, Role::Alone, dumps(failing), &[]) {
+                ids.entry(open.headline.id.clone()).or_insert(second);
+            }
+        }
+    }
+    let mut opened: Vec<_> = ids.into_values().collect();
+    opened.sort_unstable();
+    assert!(matches!(opened[..], [..60, 420..450]), "{opened:?}");
+}
+
+#[test]
 fn job_that_fails_on_one_host_after_another_pages_a_few_times() {
     let mut tracker = tracker();
     for second in 1..900 {

@@ -79,9 +79,9 @@ fn of_member(
         return None;
     }
     let is_flapping = open.headline().kind == IncidentKind::Flapping;
-    let named: Vec<_> = match open.incident.crash_loop.as_ref().filter(|_| is_flapping) {
-        Some(crashes) => vec![&*crashes.service],
-        None => open.services_of(host).collect(),
+    let named: Vec<_> = match &open.incident.crash_loop {
+        Some(crashes) if is_flapping => vec![&*crashes.service],
+        _ => open.services_of(host).collect(),
     };
     let has_page = |name: &str| {
         let service = clocks.get(host).and_then(|state| state.services.get(name));

@@ -192,7 +192,7 @@ impl Reader<'_> {
             HostCondition::Maintenance => return Reading::Withdrawn,
             HostCondition::Unknown if is_out => return Reading::Fails,
             HostCondition::Unknown | HostCondition::Silent => return hidden,
-            // A restart is no recovery.
+            // A service that restarts has not recovered yet.
             _ if service.is_some_and(|service| service.restarting_since().is_some()) => {
                 return hidden;
             }
@@ -248,11 +248,14 @@ impl Reader<'_> {
 
     /// A removed host keeps its page open while its group lacks working hosts, or rule 3 counts it.
     pub fn of_removed(&self, open: &OpenIncident, row: &Row) -> Reading {
+        if !row.is_affected() {
+            return Reading::Withdrawn;
+        }
         let Self { step, known, groups, clock } = *self;
         let headline = open.headline();
         let record = known.inventory.records.0.get(&row.key);
-        let Some(record) = record.filter(|_| row.is_affected()) else {
-            let may_be_listed = row.is_affected() && !known.fleet.unread.is_empty();
+        let Some(record) = record else {
+            let may_be_listed = !known.fleet.unread.is_empty();
             return if may_be_listed { Reading::Hidden } else { Reading::Withdrawn };
         };
         let short = groups.short.get(&record.group).map(|shortage| &*shortage.group.name);

@@ -171,9 +171,12 @@ fn left_behind(reader: Reader<'_>, open: &mut OpenIncident) -> Vec<TargetIndex> 
     // Hosts that went into maintenance, or were removed, have not recovered.
     let is_few = 2 * stayed_down + open.incident.withdrawn <= open.incident.peak;
     open.returned = is_few.then(|| open.returned.unwrap_or(reader.clock));
-    let Some(since) = open.returned.filter(|_| stayed_down > 0 && !names_stragglers(open)) else {
+    let Some(since) = open.returned else {
         return Vec::new();
     };
+    if stayed_down == 0 || names_stragglers(open) {
+        return Vec::new();
+    }
     let due = since + reader.step.settings.resolve_after;
     if reader.clock < due {
         open.review_at(due);

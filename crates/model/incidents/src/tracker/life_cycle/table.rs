@@ -100,7 +100,7 @@ fn find_relapse(
     if again.clone().next().is_none() {
         return Relapse::No;
     }
-    // Hosts that never came back are no evidence. But a mild symptom comes and goes on single
+    // Hosts that never came back do not count. But a mild symptom comes and goes on single
     // hosts while its cause lasts.
     let has_deadline = headline.kind.is_outage() || headline.kind == IncidentKind::Partition;
     let evidence = failing.filter(|(_, row)| row.state.has_worked() || !has_deadline);
