@@ -61,6 +61,9 @@ pub struct Headline {
     pub kind: IncidentKind,
     /// The dead service, for the kind `service`.
     pub service: Option<String>,
+    /// The other dead services of its hosts that the page of a service took along.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub further_services: Vec<String>,
     /// What its hosts have in common.
     #[serde(deserialize_with = "or_default")]
     pub scope: IncidentScope,
@@ -119,6 +122,11 @@ pub struct Headline {
 }
 
 impl Headline {
+    /// Returns whether the page of a service has also reported this one.
+    pub fn takes_along(&self, service: &str) -> bool {
+        self.further_services.iter().any(|name| name == service)
+    }
+
     /// Returns whether this release knows the kind and the scope, and so can continue the incident.
     pub fn is_known(&self) -> bool {
         self.kind != IncidentKind::Unknown && self.scope != IncidentScope::Unknown
@@ -156,6 +164,7 @@ impl Headline {
             down: 0,
             tally: String::new(),
             cause_before_tally: None,
+            further_services: Vec::new(),
             is_of_follower: false,
             facts: IncidentFacts::default(),
         }

@@ -89,8 +89,10 @@ pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
     stated.ambiguous = matches!(scope, IncidentScope::Target(id) if facts.fleet.is_ambiguous(&id.group, &id.target));
     let symptoms = hosts.iter().filter_map(|&host| facts.clocks.symptom(host));
     let times = symptoms.map(|symptom| symptom.since).chain(removed().map(|host| host.since));
+    let further = further_services(facts, decision);
     Headline {
         service,
+        further_services: further.into_iter().map(|(name, _)| name).collect(),
         total,
         count,
         cause,

@@ -125,6 +125,7 @@ fn awaits(facts: &Facts<'_>, headline: &Headline, host: TargetIndex) -> bool {
             && (candidate.topic.matches(headline)
                 || headline.kind.is_of_services()
                     && adoption::fits(facts, &Topic::of(headline), host)
+                || facts.clocks.owed_services(host).any(|name| headline.takes_along(name))
                 || (candidate.topic.kind, headline.kind)
                     == (IncidentKind::Unwatched, IncidentKind::Down))
     }) && facts.known.reaches(headline, host)

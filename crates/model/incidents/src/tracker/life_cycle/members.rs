@@ -12,7 +12,7 @@ use crate::{
         clocks::{Clocks, known::KnownHosts},
         grouping::{evidence::Background, peers::Missing},
         inventory::{Returns, change::FleetChange},
-        thresholds::{MAX_GATHER, PROBE_AFTERMATH},
+        thresholds::PROBE_AFTERMATH,
         values::{
             Check, Clock, Decision, FaultId, OpenIncident, REFERENCES, Row, State, Step, Subject,
             Topic,
@@ -73,13 +73,7 @@ fn checks_of(open: &OpenIncident, known: KnownHosts<'_>, host: TargetIndex) -> V
     match (headline.kind, &headline.service) {
         // A page takes along the other waiting faults of its hosts.
         (IncidentKind::Service, Some(named)) => {
-            let was_waiting = |name: &str| {
-                let since = clocks.get(host).and_then(|state| state.services.get(name)?.since());
-                open.is_new && since.is_some_and(|since| since <= open.opened + MAX_GATHER)
-            };
-            let counted = owed.filter(|&name| {
-                **name == **named || open.incident.services.contains(&**name) || was_waiting(name)
-            });
+            let counted = owed.filter(|&name| **name == **named || headline.takes_along(name));
             checks.extend(counted.map(check));
             if !clocks.owes(host, named) {
                 checks.push(Check::Service(named.as_str().into()));
