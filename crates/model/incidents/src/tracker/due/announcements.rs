@@ -10,7 +10,7 @@ use probe_common::index::TargetIndex;
 use super::{
     census::{DomainIndex, tally::HostTally},
     facts::Facts,
-    headcount,
+    headcount::{self, Headcount},
     standing::Standing,
 };
 use crate::tracker::values::Clock;
@@ -49,7 +49,8 @@ pub fn lapsed(facts: &Facts<'_>) -> (Vec<Restart>, Option<Clock>) {
     losses.retain(|_, loss| loss.is_total());
     let groups = losses.keys().map(|&(group, _)| group);
     let others = headcount::take(facts.known, facts.census, facts.step, facts.clock, groups);
-    losses.retain(|(group, _), _| others.get(group).is_none_or(|hosts| !hosts.is_unsure));
+    let may_work = |hosts: &Headcount| hosts.is_unsure || hosts.has_unwatched;
+    losses.retain(|(group, _), _| !others.get(group).is_some_and(may_work));
     let (due, later): (Vec<_>, Vec<_>) =
         losses.into_values().partition(|loss| loss.due <= facts.now);
     let next = later.iter().map(|loss| loss.due).min();

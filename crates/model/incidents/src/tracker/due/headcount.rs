@@ -24,6 +24,8 @@ pub struct Headcount {
     pub maintained: u32,
     /// Whether a host waits for a verdict, and so may work.
     pub is_unsure: bool,
+    /// Whether a host has just become unwatched, and so may work.
+    pub has_unwatched: bool,
     /// For each owner, the highest severity of its announced hosts, and of those that `min_up`
     /// has excused.
     severities: HashMap<Option<String>, [Option<Severity>; 2]>,
@@ -69,7 +71,12 @@ pub fn take(
                 count.silent += u32::from(has_worked && !state.history.is_new());
                 count.is_unsure = true;
             }
-            Pending => count.failed += u32::from(state.is_out() && state.excused_until() <= clock),
+            Pending => {
+                count.failed += u32::from(state.is_out() && state.excused_until() <= clock);
+                let topic = state.topic();
+                count.has_unwatched |=
+                    topic.is_some_and(|topic| topic.kind == IncidentKind::Unwatched);
+            }
             Maintenance => {
                 let is_dead = fleet
                     .target(host)
