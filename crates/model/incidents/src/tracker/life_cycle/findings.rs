@@ -60,7 +60,9 @@ impl Findings {
         let failing: BTreeMap<_, _> =
             failing.iter().map(|finding| (key(finding.kind, &finding.id), finding)).collect();
         let members = review(step, ledger, &failing);
-        self.is_idle = failing.is_empty() && members.is_empty();
+        let has_rows =
+            |open: &OpenIncident| open.headline().scope.finding().is_some() && !open.is_over();
+        self.is_idle = failing.is_empty() && !ledger.open.iter().any(has_rows);
 
         let mut by_name: BTreeMap<_, Vec<_>> = BTreeMap::new();
         let before = std::mem::take(&mut self.waiting);
