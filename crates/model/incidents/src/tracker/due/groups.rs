@@ -328,7 +328,11 @@ impl Groups {
 
     /// Returns whether too few hosts of a group work, without an excuse.
     pub fn is_short(&self, group: &str) -> bool {
-        self.times.get(group).is_some_and(|time| time.since().is_some())
+        self.short_since(group).is_some()
+    }
+
+    pub fn short_since(&self, group: &str) -> Option<Clock> {
+        self.times.get(group)?.since()
     }
 
     /// Notes the groups whose maintenance has begun or ended. Returns whether there are any.

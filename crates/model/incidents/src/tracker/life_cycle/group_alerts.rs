@@ -15,7 +15,7 @@ use crate::{
             groups::{self, Groups, Shortage},
             shortages,
         },
-        values::{FaultId, Reading, Row, SEVERAL_GROUPS, Step},
+        values::{FaultId, Reading, Row, SEVERAL_GROUPS, Step, Subject},
     },
 };
 
@@ -105,27 +105,29 @@ pub fn review(
         // An end here would end the page for a group that only other monitors find short.
         let is_foreign =
             |name: &String| name != SEVERAL_GROUPS && !groups.short.contains_key(&Group::key(name));
+        let read = |row: &Row| match groups.short.get(&row.key) {
+            Some(shortage)
+                if shortage.due.is_some() && !step.view.excuses(shortage.key, &shortage.labels) =>
+            {
+                Reading::Fails
+            }
+            None if needing_hosts.contains(&row.key) => Reading::Works,
+            _ => Reading::Withdrawn,
+        };
         let is_needed = open.count() == 0
+            && open.rows.values().all(|row| read(row) != Reading::Fails)
             && step
                 .view
                 .members_elsewhere(&open.headline().id)
                 .iter()
                 .any(|theirs| theirs.groups.iter().any(is_foreign));
         let linger = if is_needed { RETENTION } else { step.settings.resolve_after };
-        // A group is short without a verdict to wait for.
-        let verdict = |_: &FaultId| Some(now.0);
-        let refreshed = table::refresh(open, now, linger, verdict, |_, _, row| {
-            match groups.short.get(&row.key) {
-                Some(shortage)
-                    if shortage.due.is_some()
-                        && !step.view.excuses(shortage.key, &shortage.labels) =>
-                {
-                    Reading::Fails
-                }
-                None if needing_hosts.contains(&row.key) => Reading::Works,
-                _ => Reading::Withdrawn,
-            }
-        });
+        let short_since = |id: &FaultId| match id.subject {
+            Subject::Key(key) => groups.short_since(&groups.short.get(&key)?.group.name),
+            Subject::Host(_) => None,
+        };
+        let verdict = |id: &FaultId| short_since(id).or(Some(now.0));
+        let refreshed = table::refresh(open, now, linger, verdict, |_, _, row| read(row));
         released.extend(refreshed.released);
         has_left |= open.count_with(is_covered) < before || open.rows.len() < rows;
         let short = groups.failing_in(open);
