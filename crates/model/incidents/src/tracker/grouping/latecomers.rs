@@ -55,7 +55,7 @@ impl Latecomers {
             incidents.extend((0..facts.open.len()).rev().filter(|&at| {
                 let open = &facts.open[at];
                 let is_recent = clock.saturating_sub(open.began) <= window;
-                (is_recent || open.excuse(None, clock).is_some())
+                (is_recent || open.is_relapsing(clock))
                     && open.takes_hosts()
                     && open.headline().is_of_hosts()
             }));

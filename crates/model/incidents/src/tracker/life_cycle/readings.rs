@@ -37,7 +37,7 @@ impl Reader<'_> {
             None => self.of_symptom(open, host, row),
         });
         if reading != Reading::Works {
-            return (reading, reading == Reading::Starting && service.is_some());
+            return (reading, reading == Reading::Starting);
         }
         // `unknown` is never a recovery.
         let kind = open.headline().kind;
@@ -158,9 +158,22 @@ impl Reader<'_> {
             Reading::Fails
         } else if row.state.is_released() {
             Reading::Works
+        } else if row.state.has_worked() && self.has_had_time_to_start(host) {
+            Reading::Outgrown
         } else {
             Reading::Starting
         }
+    }
+
+    /// No page has counted a relapse, so it must not renew the time of a service that was dead before.
+    fn has_had_time_to_start(&self, host: TargetIndex) -> bool {
+        let Some(state) = self.known.clocks.get(host) else {
+            return false;
+        };
+        let resolve_after = self.step.settings.resolve_after;
+        let noticed = state.services.first_noticed();
+        noticed.is_some_and(|noticed| noticed + resolve_after <= self.clock)
+            && state.history.silence.ended() + STARTING <= self.clock
     }
 
     /// Services that were unknown behind a dead parent may start minutes after their host.
@@ -174,8 +187,9 @@ impl Reader<'_> {
 
     /// A dying host passes through a dispute if the monitors lose it at different times.
     fn is_newly_disputed(&self, host: TargetIndex) -> bool {
-        matches!(self.condition(host), HostCondition::Symptom(symptom)
-            if symptom.kind == IncidentKind::Disputed && self.step.age_of(symptom.since) < STARTING)
+        self.known.clocks.symptom(host).is_some_and(|symptom| {
+            symptom.kind == IncidentKind::Disputed && self.step.age_of(symptom.since) < STARTING
+        })
     }
 
     fn of_service(&self, open: &OpenIncident, host: TargetIndex, name: &str, row: &Row) -> Reading {

@@ -127,7 +127,8 @@ fn read_rows(reader: Reader<'_>, open: &mut OpenIncident, changed: &[TargetIndex
 /// Makes the rows owed that the page no longer stands for, and returns their hosts.
 fn mark_remainder(reader: Reader<'_>, open: &mut OpenIncident) -> Vec<TargetIndex> {
     let Reader { step, known, clock, .. } = reader;
-    let review = Review { clock, linger: step.settings.resolve_after, relapse: Relapse::No };
+    let linger = step.settings.resolve_after;
+    let review = Review { clock, linger, relapse: Relapse::No, is_start_over: false };
     let (hosts, reading) = match open.headline().kind {
         IncidentKind::Unwatched => (dead_remainder(known, step, open, clock), Reading::Outgrown),
         kind if kind.is_outage() => (left_behind(reader, open), Reading::LeftBehind),

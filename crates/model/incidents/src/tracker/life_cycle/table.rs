@@ -35,7 +35,14 @@ pub fn refresh(
     let readings: Vec<_> = open.rows.iter().map(|(id, row)| read(open, id, row)).collect();
     let relapse = find_relapse(open, &readings, &verdict, clock, linger);
     open.relapse = relapse;
-    let review = Review { clock, linger, relapse };
+    if let Relapse::Confirmed(until) = relapse {
+        open.relapsed = until.saturating_sub(linger);
+    }
+    let is_start_over = open.rows.values().zip(&readings).any(|(row, &reading)| {
+        reading == Reading::Starting
+            && matches!(row.state, State::Starting { until } if until <= clock)
+    });
+    let review = Review { clock, linger, relapse, is_start_over };
 
     let mut refreshed = Refreshed::default();
     let mut ended = Vec::new();

@@ -73,6 +73,8 @@ pub struct OpenIncident {
     pub has_ebbed: bool,
     /// What its last review has found.
     pub relapse: Relapse,
+    /// The first verdict of its last relapse.
+    pub relapsed: Clock,
     /// Since when half of its hosts have been back at some time. A relapse does not change that.
     pub returned: Option<Clock>,
     /// When a timer of it expires.
@@ -119,6 +121,7 @@ impl OpenIncident {
             is_adopted: false,
             has_ebbed: false,
             relapse: Relapse::No,
+            relapsed: Clock::ZERO,
             returned: None,
             next_review: None,
             recovered: None,
@@ -246,13 +249,19 @@ impl OpenIncident {
         self.takes_hosts() && self.wave.last_arrival.is_some_and(is_within)
     }
 
-    /// Returns the state of a further host that fails with its relapse, and has had its `verdict`
-    /// since then.
+    /// Returns whether a relapse has just begun, so that further hosts can be part of it.
+    pub fn is_relapsing(&self, clock: Clock) -> bool {
+        self.relapse == Relapse::Possible || is_recent(Some(self.relapsed), clock)
+    }
+
+    /// Returns the state of a further host with a `verdict` at that time, if it is part of a relapse.
     pub fn excuse(&self, verdict: Option<Clock>, clock: Clock) -> Option<State> {
+        if verdict.is_none() || !is_recent(verdict, clock) || !self.is_relapsing(clock) {
+            return None;
+        }
         match self.relapse {
-            _ if !is_recent(verdict, clock) => None,
             Relapse::Possible => Some(State::Suspect { until: clock + MAX_VERDICT_WAIT }),
-            Relapse::Confirmed(until) if clock < until => Some(State::Excused { until }),
+            Relapse::Confirmed(until) => Some(State::Excused { until }),
             _ => None,
         }
     }

@@ -140,6 +140,8 @@ pub struct Review {
     /// How long a subject must work before its row goes. This is also the length of each allowance.
     pub linger: Duration,
     pub relapse: Relapse,
+    /// Whether the time to start has run out for a row. Those that follow soon share its page.
+    pub is_start_over: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -275,7 +277,11 @@ impl Row {
             (Reading::Fails, state) => state,
         };
         self.state = match next {
-            Starting { until } if until <= clock && reading == Reading::Starting => {
+            Starting { until }
+                if review.is_start_over
+                    && reading == Reading::Starting
+                    && until <= clock + RELAPSE_SPREAD =>
+            {
                 Owed(Debt::Outgrown)
             }
             Suspect { until } if until <= clock && review.relapse != Relapse::Echo => {
@@ -289,7 +295,7 @@ impl Row {
 
     /// Returns the state of a row that had worked again, and now fails.
     fn fail_again(&self, verdict: Option<Clock>, review: Review) -> State {
-        let Review { clock, linger, relapse } = review;
+        let Review { clock, linger, relapse, .. } = review;
         match (relapse, self.state) {
             _ if !self.may_relapse(verdict, clock) => State::Owed(Debt::NewFailure),
             (Relapse::Joins, _) => State::Told,

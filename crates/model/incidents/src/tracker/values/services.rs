@@ -30,6 +30,9 @@ pub struct ServiceClock {
     /// `None`: it works.
     #[serde(skip)]
     state: Option<ServiceState>,
+    /// When it was found dead on a host that answered.
+    #[serde(skip)]
+    noticed: Clock,
     /// Whether it has announced a restart, during which its host counted as well.
     #[serde(skip)]
     has_restarted: bool,
@@ -113,6 +116,9 @@ impl ServiceClock {
                 clock.saturating_sub(fault.since.map_or(Duration::ZERO, |time| step.age_of(time)));
             self.downtime.begin(since, since, resolve_after);
             self.after_silence = self.after_silence.max(host.silence.sum_at(since, resolve_after));
+        }
+        if !self.is_dead() {
+            self.noticed = clock;
         }
         self.has_failed_check |= matches!(fault.state, ServiceState::FailedRestarting(_));
         self.state = Some(match fault.state {
@@ -220,6 +226,11 @@ impl ServiceClocks {
     /// Returns the dead services that no incident covers.
     pub fn owed(&self) -> impl Iterator<Item = &Arc<str>> {
         self.0.iter().filter(|service| service.is_owed()).map(|service| &service.name)
+    }
+
+    /// Returns when the first service that no incident covers was found dead on a host that answered.
+    pub fn first_noticed(&self) -> Option<Clock> {
+        self.0.iter().filter(|service| service.is_owed()).map(|service| service.noticed).min()
     }
 
     pub fn are_restarting(&self) -> bool {
