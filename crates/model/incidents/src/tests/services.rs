@@ -317,6 +317,25 @@ fn page_of_a_service_takes_along_the_other_services_of_its_hosts() {
 }
 
 #[test]
+fn deploy_on_a_few_hosts_pages_once_whichever_fails_first() {
+    for (count, broken, with_sidecar) in [(8, 2, 1), (8, 3, 1), (8, 3, 2), (40, 3, 2), (40, 5, 4)] {
+        for first in 0..broken {
+            let mut hosts = TrackedHosts::new(count, |_| ("web", &["app", "db", "sidecar"]));
+            for host in (0..broken).map(|number| (first + number) % broken) {
+                hosts.fail([host], "app");
+                if host < with_sidecar {
+                    hosts.fail([host], "sidecar");
+                }
+                hosts.run(1);
+            }
+            hosts.run(900);
+            let case = [count, broken, with_sidecar, first];
+            assert_eq!(hosts.pages.len(), 1, "{case:?}: {:?}", hosts.pages);
+        }
+    }
+}
+
+#[test]
 fn service_that_was_taken_along_keeps_the_page_open() {
     let mut hosts = TrackedHosts::new(6, |_| ("web", &["app", "db", "sidecar"]));
     hosts.fail(0..6, "app");

@@ -82,8 +82,7 @@ pub fn at_deadline(
         };
         // The others come along by rule 4, unless they would notify somebody else too early.
         let is_due = |host: &&TargetIndex| due.contains_key(host);
-        let audience =
-            |&host: &TargetIndex| Audience { service: None, ..facts.known.audience(host) };
+        let audience = |&host: &TargetIndex| recipient(facts, host);
         let mut audiences: Vec<_> = finding.hosts.iter().filter(is_due).map(audience).collect();
         audiences.dedup();
         let found = finding.hosts.len();
@@ -127,6 +126,11 @@ pub fn at_deadline(
     decisions
 }
 
+/// Returns who is notified of a host, whichever of its services have failed.
+fn recipient(facts: &Facts<'_>, host: TargetIndex) -> Audience {
+    Audience { service: None, ..facts.known.audience(host) }
+}
+
 /// Returns whether a lone host has waited together with others of its group, which would page
 /// within seconds.
 fn shares_deadline(facts: &Facts<'_>, machine: &[TargetIndex], group: &[TargetIndex]) -> bool {
@@ -136,7 +140,7 @@ fn shares_deadline(facts: &Facts<'_>, machine: &[TargetIndex], group: &[TargetIn
     let is_alike = |&other: &TargetIndex| {
         other != host
             && facts.waiting.is_at(other, Phase::Searched)
-            && facts.known.audience(other) == facts.known.audience(host)
+            && recipient(facts, other) == recipient(facts, host)
             && facts.deadline(other).is_some_and(|(due, _)| due <= soon)
     };
     machine.len() == 1

@@ -75,8 +75,7 @@ pub fn place(
     if !part.groups.is_empty() {
         return whole_groups::place(facts, part, has_room);
     }
-    let is_zombie = |&host: &TargetIndex| facts.clocks.topic(host) == Some(Topic::ZOMBIE);
-    if part.topic.kind == IncidentKind::Service && part.hosts.iter().all(is_zombie) {
+    if has_only_zombies(facts, &part) {
         part.topic = Topic::ZOMBIE;
     }
     // The owner of a dead parent may have no host in the scope behind it.
@@ -102,14 +101,7 @@ pub fn place(
     }
     if part.topic.kind.is_outage() && draft.pattern == Pattern::Outage {
         if !part.is_single() {
-            // Rule 4.
-            let mut others =
-                facts.waiting.select_with_zombies(facts.clocks, &part.topic, |other| {
-                    other.since.is_some() && other.is_unannounced(facts.clock)
-                });
-            others
-                .retain(|&host| deadlines::failed_by(facts.known, host, part.cutoff, facts.clock));
-            part.hosts.extend(scopes::within(facts, &draft, &others));
+            part.hosts.extend(scopes::within(facts, &draft, &waiting_with(facts, &part)));
             // Each overflow takes over the previous one, which bounds their number.
             let previous = same_scope(facts, &draft, |earlier| {
                 earlier.scope == IncidentScope::Other && earlier.severity == draft.severity
@@ -123,6 +115,26 @@ pub fn place(
         total::add(facts, &mut draft, &part, whole);
     }
     (Placement::Open(draft.into()), part)
+}
+
+/// Rule 4: returns the hosts that a decision takes along if they are in its scope.
+fn waiting_with(facts: &Facts<'_>, decision: &Decision) -> Vec<TargetIndex> {
+    let mut hosts = facts.waiting.select_with_zombies(facts.clocks, &decision.topic, |other| {
+        other.since.is_some() && other.is_unannounced(facts.clock)
+    });
+    hosts.retain(|&host| deadlines::failed_by(facts.known, host, decision.cutoff, facts.clock));
+    hosts
+}
+
+/// Returns whether the page for a service would have no host that lacks only this service.
+fn has_only_zombies(facts: &Facts<'_>, decision: &Decision) -> bool {
+    let is_zombie = |&host: &TargetIndex| facts.clocks.topic(host) == Some(Topic::ZOMBIE);
+    if decision.topic.kind != IncidentKind::Service || !decision.hosts.iter().all(is_zombie) {
+        return false;
+    }
+    let domains = facts.domains();
+    let is_in_scope = domains.scope_filter(&decision.scope);
+    waiting_with(facts, decision).iter().all(|host| is_zombie(host) || !is_in_scope(*host))
 }
 
 /// Returns the incident that succeeds one that has grown.
