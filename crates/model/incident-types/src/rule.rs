@@ -79,7 +79,7 @@ impl Rule {
         match self {
             Self::Deadline => "a host stayed down for longer than incident_after",
             Self::SharedCause => {
-                "several hosts failed together, so they did not wait for incident_after"
+                "several hosts failed together, and stayed down for shared_incident_after"
             }
             Self::Backoff => {
                 "the group had three recent alerts, so the monitor waited longer than usual (incident_backoff), and a host was still down"
