@@ -26,6 +26,7 @@ pub fn join(ledger: &mut Ledger, at: usize, known: KnownHosts<'_>, hosts: &[Targ
     let clock = ledger.clock;
     let open = &mut ledger.open[at];
     open.wave.last_arrival = Some(clock);
+    let mut rows = Vec::with_capacity(hosts.len());
     for &host in hosts {
         let Some(target) = fleet.target(host) else {
             continue;
@@ -33,10 +34,11 @@ pub fn join(ledger: &mut Ledger, at: usize, known: KnownHosts<'_>, hosts: &[Targ
         let state = open.excuse(known.clocks.down_since(host), clock).unwrap_or(State::Told);
         let row = Row { state, ..Row::new(fleet.key_of(target)) };
         for check in checks_of(open, known, host) {
-            open.insert(FaultId { subject: Subject::Host(host), check }, row, clock);
+            rows.push((FaultId { subject: Subject::Host(host), check }, row));
         }
         open.note_target(fleet, target);
     }
+    open.extend(rows, clock);
     let successor = open.incident.clone();
     let successor = &successor.headline;
     for other in (0..ledger.open.len()).filter(|&other| other != at) {

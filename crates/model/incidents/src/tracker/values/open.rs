@@ -288,6 +288,24 @@ impl OpenIncident {
 
     /// Adds a row, or replaces it. Returns whether it is new.
     pub fn insert(&mut self, id: FaultId, row: Row, clock: Clock) -> bool {
+        self.note_row(&id, clock);
+        self.rows.insert(id, row).is_none()
+    }
+
+    /// Adds rows, or replaces them.
+    pub fn extend(&mut self, rows: Vec<(FaultId, Row)>, clock: Clock) {
+        for (id, _) in &rows {
+            self.note_row(id, clock);
+        }
+        if rows.len() < self.rows.len() {
+            self.rows.extend(rows);
+        } else {
+            // Ascending insertions would leave the nodes of the tree half empty.
+            self.rows.append(&mut rows.into_iter().collect());
+        }
+    }
+
+    fn note_row(&mut self, id: &FaultId, clock: Clock) {
         self.is_changed = true;
         self.review_at(clock);
         let headline = self.headline();
@@ -298,7 +316,6 @@ impl OpenIncident {
         {
             self.edit().services.insert(name.to_string());
         }
-        self.rows.insert(id, row).is_none()
     }
 
     /// Adds a failing job, path or group, or a host by its key. Returns whether it is new.
