@@ -279,11 +279,18 @@ impl Checker {
             _ => 0,
         };
         let latest = page.time + 2 + window;
-        let longest = page.hosts.iter().map(|&number| self.debts[number].out).max().unwrap_or(0);
+        // A host that is listed again keeps its downtime.
+        let debts = page.hosts.iter().map(|&number| &self.debts[number]);
+        let longest = debts.map(|debt| debt.out.max(debt.downtime)).max().unwrap_or(0);
         let mut groups = BTreeSet::new();
         let mut dead = 0;
         for (number, (host, debt)) in hosts.iter().zip(&mut self.debts).enumerate() {
-            if now > page.time && (host.silent_since.is_none() || debt.alerts.contains_key(id)) {
+            // A host that only missed some pings at the page can still fail together with it.
+            let is_member = debt
+                .alerts
+                .get(id)
+                .is_some_and(|&is_counted| is_counted || !debt.released.contains(id));
+            if now > page.time && (host.silent_since.is_none() || is_member) {
                 continue;
             }
             let is_within =
@@ -314,6 +321,7 @@ impl Checker {
                     return Err(format!("rule 4: {page:?} leaves out host {number}"));
                 }
                 debt.alerts.insert(id.to_owned(), false);
+                debt.released.remove(id);
                 debt.last_bad = now;
             }
         }
