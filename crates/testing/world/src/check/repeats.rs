@@ -87,7 +87,9 @@ fn covered(truth: &Truth<'_>, earlier: &Alert<'_>, alert: &Alert<'_>, elsewhere:
     let start = alert.written.saturating_sub(truth.scenario.settings.resolve_after);
     let allowance = start..=alert.written.saturating_sub(DETECTION / 2).max(start);
     let lasting = truth.always(allowance, |facts| earlier.may_have_symptom(facts));
-    if is_relapse && lasting & earlier.hosts & !stayed_down == 0 { ALL } else { stayed_down }
+    let is_excused = is_relapse && lasting & earlier.hosts & !stayed_down == 0;
+    // A host that has moved to another page is not part of the relapse.
+    if is_excused { ALL & !elsewhere | stayed_down } else { stayed_down }
 }
 
 fn has_same_symptom(one: &Alert<'_>, other: &Alert<'_>) -> bool {

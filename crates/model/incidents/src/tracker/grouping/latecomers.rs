@@ -50,18 +50,12 @@ impl Latecomers {
             };
         }
         machines.sort_unstable();
-        let mut incidents = Vec::new();
-        if !hosts.is_empty() {
-            incidents.extend((0..facts.open.len()).rev().filter(|&at| {
-                let open = &facts.open[at];
-                let is_recent = clock.saturating_sub(open.began) <= window;
-                (is_recent || open.is_relapsing(clock))
-                    && open.takes_hosts()
-                    && open.headline().is_of_hosts()
-            }));
-        }
-        incidents.sort_by_key(|&at| facts.open[at].headline().width());
-        Self { incidents, hosts, machines }
+        let recent = recent(facts.open, facts.clock, window).filter(|(_, open)| {
+            !hosts.is_empty() && open.takes_hosts() && open.headline().is_of_hosts()
+        });
+        let mut recent: Vec<_> = recent.map(|(at, _)| at).collect();
+        recent.sort_by_key(|&at| facts.open[at].headline().width());
+        Self { incidents: recent, hosts, machines }
     }
 
     /// Returns the hosts that belong to the incident at this position, and still wait.
@@ -116,7 +110,6 @@ fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool
     let past = facts.clocks.history(host).past;
     let is_recent = facts.clock <= open.opened + verdict_window(facts, host);
     let was_missed = open.is_adopted && open.opened <= facts.watching;
-    let is_excused = || open.excuse(facts.clocks.down_since(host), facts.clock).is_some();
     let has_one_cause =
         reported_half(headline) || !headline.scope.is_unbounded() && headline.rule != Rule::Backoff;
 
@@ -133,7 +126,6 @@ fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool
             let is_late = facts.clock <= open.opened + verdict_window(facts, host) / 4;
             is_late || reported_half(headline) || candidate.need == Need::Orphan
         }
-        Need::Failure if reported_half(headline) && is_excused() => true,
         _ if was_missed && past != Past::NeverAnswered && is_undated(facts, host) => true,
         _ if !failed_with(facts, headline, open.opened, host) => false,
         Need::NeverAnswered => is_recent && headline.rule == Rule::HalfUnanswered,
@@ -192,8 +184,10 @@ fn failed_with_first(
 fn is_cut_off(facts: &Facts<'_>, headline: &Headline, opened: Clock, host: TargetIndex) -> bool {
     let has_just_died = |parent| {
         let failed = facts.clocks.get(parent).and_then(|state| state.failed);
-        let window = interval_of(facts.fleet, parent) * OUTAGE_INTERVALS;
-        failed.is_some_and(|failed| opened <= failed + window)
+        let interval = interval_of(facts.fleet, parent);
+        let page =
+            |failed| Clock::saturating_sub(failed, interval)..=failed + interval * OUTAGE_INTERVALS;
+        failed.is_some_and(|failed: Clock| page(failed).contains(&opened))
     };
     facts.step.role != Role::Alone
         && matches!(headline.scope, IncidentScope::Parent(_))

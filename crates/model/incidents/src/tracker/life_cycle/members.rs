@@ -14,8 +14,7 @@ use crate::{
         inventory::{Returns, change::FleetChange},
         thresholds::PROBE_AFTERMATH,
         values::{
-            Check, Clock, Decision, FaultId, OpenIncident, REFERENCES, Row, State, Step, Subject,
-            Topic,
+            Check, Clock, Decision, FaultId, OpenIncident, REFERENCES, Row, Step, Subject, Topic,
         },
     },
 };
@@ -31,8 +30,7 @@ pub fn join(ledger: &mut Ledger, at: usize, known: KnownHosts<'_>, hosts: &[Targ
         let Some(target) = fleet.target(host) else {
             continue;
         };
-        let state = open.excuse(known.clocks.down_since(host), clock).unwrap_or(State::Told);
-        let row = Row { state, ..Row::new(fleet.key_of(target)) };
+        let row = Row::new(fleet.key_of(target));
         for check in checks_of(open, known, host) {
             rows.push((FaultId { subject: Subject::Host(host), check }, row));
         }

@@ -34,10 +34,10 @@ pub fn refresh(
 ) -> Refreshed {
     let readings: Vec<_> = open.rows.iter().map(|(id, row)| read(open, id, row)).collect();
     let relapse = find_relapse(open, &readings, &verdict, clock, linger);
-    open.relapse = relapse;
-    if let Relapse::Confirmed(until) = relapse {
-        open.relapsed = until.saturating_sub(linger);
-    }
+    open.relapse_end = match relapse {
+        Relapse::Confirmed(until) => Some(until),
+        _ => None,
+    };
     let is_start_over = open.rows.values().zip(&readings).any(|(row, &reading)| {
         reading == Reading::Starting
             && matches!(row.state, State::Starting { until } if until <= clock)
@@ -126,8 +126,8 @@ fn find_relapse(
     if !has_deadline {
         return Relapse::Joins;
     }
-    if let Relapse::Confirmed(_) = open.relapse {
-        return open.relapse;
+    if let Some(until) = open.relapse_end {
+        return Relapse::Confirmed(until);
     }
     let verdicts = again.filter_map(|(id, row)| {
         let verdict = verdict(id);

@@ -8,13 +8,10 @@ use heartprobe_verdicts::check_failure::FailedCheck;
 use probe_common::index::TargetIndex;
 
 use super::{
-    row::{Check, FaultId, Relapse, Row, State, Subject, is_recent},
+    row::{Check, FaultId, Row, Subject},
     step::{Clock, START},
 };
-use crate::{
-    Headline, Incident, Pattern,
-    tracker::{compat, thresholds::MAX_VERDICT_WAIT},
-};
+use crate::{Headline, Incident, Pattern, tracker::compat};
 
 /// How many references it keeps.
 pub const REFERENCES: usize = 10;
@@ -71,10 +68,8 @@ pub struct OpenIncident {
     pub is_adopted: bool,
     /// Whether nearly all members have been well since the last time that most were down.
     pub has_ebbed: bool,
-    /// What its last review has found.
-    pub relapse: Relapse,
-    /// The first verdict of its last relapse.
-    pub relapsed: Clock,
+    /// Until when the rows of its present relapse are excused.
+    pub relapse_end: Option<Clock>,
     /// Since when half of its hosts have been back at some time. A relapse does not change that.
     pub returned: Option<Clock>,
     /// When a timer of it expires.
@@ -120,8 +115,7 @@ impl OpenIncident {
             opened: START,
             is_adopted: false,
             has_ebbed: false,
-            relapse: Relapse::No,
-            relapsed: Clock::ZERO,
+            relapse_end: None,
             returned: None,
             next_review: None,
             recovered: None,
@@ -245,25 +239,8 @@ impl OpenIncident {
     /// Returns whether new failures can join it: it has not recovered, and the last one arrived
     /// within `window`.
     pub fn is_live(&self, clock: Clock, window: Duration) -> bool {
-        let is_within = |last: Clock| clock.saturating_sub(last) <= window;
-        self.takes_hosts() && self.wave.last_arrival.is_some_and(is_within)
-    }
-
-    /// Returns whether a relapse has just begun, so that further hosts can be part of it.
-    pub fn is_relapsing(&self, clock: Clock) -> bool {
-        self.relapse == Relapse::Possible || is_recent(Some(self.relapsed), clock)
-    }
-
-    /// Returns the state of a further host with a `verdict` at that time, if it is part of a relapse.
-    pub fn excuse(&self, verdict: Option<Clock>, clock: Clock) -> Option<State> {
-        if verdict.is_none() || !is_recent(verdict, clock) || !self.is_relapsing(clock) {
-            return None;
-        }
-        match self.relapse {
-            Relapse::Possible => Some(State::Suspect { until: clock + MAX_VERDICT_WAIT }),
-            Relapse::Confirmed(until) => Some(State::Excused { until }),
-            _ => None,
-        }
+        let is_recent = |last: Clock| clock.saturating_sub(last) <= window;
+        self.takes_hosts() && self.wave.last_arrival.is_some_and(is_recent)
     }
 
     /// Returns whether it has neither recovered nor been succeeded.

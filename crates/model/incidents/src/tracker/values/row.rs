@@ -225,7 +225,8 @@ impl Row {
     /// Returns whether its failure with a `verdict` at that time can be part of a relapse. A row
     /// that has long been owed a page has failed by itself.
     pub fn may_relapse(&self, verdict: Option<Clock>, clock: Clock) -> bool {
-        self.state.is_released() && (is_recent(verdict, clock) || !self.state.is_owed())
+        let is_recent = verdict.is_none_or(|verdict| clock <= verdict + RELAPSE_SPREAD);
+        self.state.is_released() && (is_recent || !self.state.is_owed())
     }
 
     /// Applies a reading. `verdict` returns since when a failing row has had its verdict.
@@ -309,10 +310,4 @@ impl Row {
             _ => State::Owed(Debt::NewFailure),
         }
     }
-}
-
-/// Returns whether a failure with a `verdict` at that time, or without one, is new enough to be
-/// part of a relapse that begins now.
-pub fn is_recent(verdict: Option<Clock>, clock: Clock) -> bool {
-    verdict.is_none_or(|verdict| clock <= verdict + RELAPSE_SPREAD)
 }
