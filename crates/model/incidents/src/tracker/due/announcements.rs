@@ -13,7 +13,7 @@ use super::{
     headcount::{self, Headcount},
     standing::Standing,
 };
-use crate::tracker::values::Clock;
+use crate::tracker::values::{Clock, ServiceClock};
 
 /// The restart of a service, or else that of its whole host.
 pub type Restart = (TargetIndex, Option<Arc<str>>);
@@ -78,7 +78,7 @@ fn losses<'a>(facts: &Facts<'a>) -> BTreeMap<(DomainIndex, Option<&'a str>), Los
         }
         for (entry, counted) in services.of_host(fleet, host) {
             let name = &counted.service;
-            let of_service = state.services.get(name).and_then(|clock| clock.restarting_since());
+            let of_service = state.services.get(name).and_then(ServiceClock::restarting_since);
             let (since, restart) = match (of_host, of_service, entry.standing) {
                 (Some(since), _, Standing::Pending) => (since, None),
                 (None, Some(since), Standing::Up) => (since, Some(name.clone())),

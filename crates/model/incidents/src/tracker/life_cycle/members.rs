@@ -14,7 +14,8 @@ use crate::{
         inventory::{Returns, change::FleetChange},
         thresholds::PROBE_AFTERMATH,
         values::{
-            Check, Clock, Decision, FaultId, OpenIncident, REFERENCES, Row, Step, Subject, Topic,
+            Check, Clock, Decision, FaultId, OpenIncident, REFERENCES, Row, ServiceClock, Step,
+            Subject, Topic,
         },
     },
 };
@@ -100,7 +101,7 @@ pub fn add_services(open: &mut OpenIncident, clocks: &Clocks, hosts: &[TargetInd
         let Some(state) = clocks.get(host).filter(|state| state.has_symptom_of_services()) else {
             continue;
         };
-        let probe = state.services.get(ServiceFault::PROBE).and_then(|probe| probe.since());
+        let probe = state.services.get(ServiceFault::PROBE).and_then(ServiceClock::since);
         let is_aftermath = probe.is_some_and(|since| clock < since + PROBE_AFTERMATH);
         if id.service().is_none() || is_aftermath && row.state.is_covered() {
             added.extend(state.services.dead().map(|name| (id.subject, name.clone(), *row)));

@@ -10,7 +10,10 @@ use crate::{
         clocks::{host::HostState, known::KnownHosts},
         due::{elastic, groups::Groups},
         thresholds::STARTING,
-        values::{Clock, Debt, FaultId, OpenIncident, Past, Reading, Row, State, Step, Topic},
+        values::{
+            Clock, Debt, FaultId, OpenIncident, Past, Reading, Row, ServiceClock, State, Step,
+            Topic,
+        },
     },
 };
 
@@ -148,9 +151,10 @@ impl Reader<'_> {
     /// Returns the reading of a host that was down, and now answers with dead services.
     fn of_returned_host(&self, open: &OpenIncident, host: TargetIndex, row: &Row) -> Reading {
         // A firewall that rejects probes lets a host appear now as dead and now as a zombie.
+        let state = self.known.clocks.get(host);
         let is_rejected = open.services_of(host).any(|name| name == ServiceFault::PROBE)
-            && self.known.clocks.symptom(host).is_some_and(|now| now.kind == IncidentKind::Zombie);
-        if self.known.clocks.get(host).is_some_and(HostState::has_only_paged_services) {
+            && state.is_some_and(|state| state.services.is_dead(ServiceFault::PROBE));
+        if state.is_some_and(HostState::has_only_paged_services) {
             Reading::Works
         } else if !self.known.reaches(open.headline(), host) {
             Reading::Outgrown
@@ -200,7 +204,7 @@ impl Reader<'_> {
         let is_out = state.is_some_and(HostState::is_out)
             && service.is_some_and(|service| service.since().is_some());
         let kind = match self.condition(host) {
-            _ if service.is_some_and(|service| service.is_known_dead()) => {
+            _ if service.is_some_and(ServiceClock::is_known_dead) => {
                 return Reading::Withdrawn;
             }
             HostCondition::Maintenance => return Reading::Withdrawn,

@@ -230,6 +230,7 @@ impl Row {
     }
 
     /// Applies a reading. `verdict` returns since when a failing row has had its verdict.
+    #[expect(clippy::match_same_arms, reason = "the arms are grouped by their reading")]
     pub fn advance(
         &mut self,
         reading: Reading,
