@@ -65,6 +65,8 @@ fn paging_lines() -> Vec<String> {
         Wait::Backoff => [Wait::Backoff],
         Wait::Shared => [Wait::Shared],
         Wait::Allowance => [Wait::Allowance],
+        Wait::Relapse => [Wait::Relapse],
+        Wait::Spreading => [Wait::Spreading],
     };
     let others = every! {
         Entry::Waiting(..) => [
