@@ -221,6 +221,13 @@ pub fn add_restarts(step: &Step<'_>, open: &mut OpenIncident, hosts: &[TargetInd
 pub fn hand_over(open: &mut OpenIncident, id: &FaultId, successor: &Headline) {
     let row = open.rows.remove(id);
     open.is_changed = true;
+    // The reading of a host depends on which of its services have a row.
+    if let Some(of_host) = open.rows.get_mut(&FaultId::of(id.subject))
+        && of_host.is_failing()
+    {
+        of_host.reading = None;
+        open.review_at(Clock::ZERO);
+    }
     // The later failure of a subject that had recovered does not continue this incident.
     if row.is_some_and(|row| !row.is_affected()) {
         return;
