@@ -224,7 +224,7 @@ fn each_symptom_has_its_kind_and_severity() {
     let config = fleet(&hosts)
         + "    overrides:\n\
            \x20     - {match: 198.19.0.1, services: [a], session_timeout: 2s}\n\
-           \x20     - {match: 198.19.0.2, services: [a, b], session_timeout: 2s}\n\
+           \x20     - {match: 198.19.0.2, services: [b, c], session_timeout: 2s}\n\
            \x20 - {name: lab, targets: [198.19.1.1]}\n\
            incidents: {resolve_after: 1s, severities: [{groups: [lab], severity: info}]}\n";
     peers[2].now(slow(LATE));
