@@ -9,7 +9,13 @@ use super::{
     facts::Facts,
     standing::Standing,
 };
-use crate::{IncidentScope, Rule, tracker::values::Audience};
+use crate::{
+    IncidentScope, Rule,
+    tracker::{
+        thresholds::BACKOFF_QUIET,
+        values::{Audience, recent},
+    },
+};
 
 pub const NEVER_ANSWERED: &[Standing] = &[Standing::Unanswered, Standing::Stale];
 
@@ -107,8 +113,13 @@ pub fn wider_zone(
     })
 }
 
-/// Returns those of these hosts that page as a wider zone.
+/// Returns those of these hosts that wait for a wider zone. Like a backoff, that wait ends when no
+/// zone has paged for a while.
 pub fn in_further_zones(facts: &Facts<'_>, hosts: &[TargetIndex]) -> Vec<TargetIndex> {
+    let mut pages = recent(facts.open, facts.clock, BACKOFF_QUIET);
+    if !pages.any(|(_, open)| matches!(open.headline().rule, Rule::Half | Rule::Spreading)) {
+        return Vec::new();
+    }
     let spreading = facts.spreading();
     let is_further = |&host: &TargetIndex| wider_zone(facts, host, &spreading).is_some();
     hosts.iter().copied().filter(is_further).collect()
