@@ -79,8 +79,8 @@ pub struct Inventory {
     /// The hosts before their first verdict, in ascending order.
     /// At a start these are all hosts, for which a clock each would be too large.
     pub unjudged: Vec<Listing>,
-    /// Those of them that count as well, but have yet to answer. No change of their condition reports
-    /// that answer. `None`: all must be read, because the fleet has changed.
+    /// Those of them that count as well, but have yet to answer. No change of their condition
+    /// reports that. `None`: all must be read, because the fleet has changed.
     unconfirmed: Option<Vec<TargetIndex>>,
     heritage: Heritage,
     /// The groups whose lists have been unread since the start; `None` before the first fleet.

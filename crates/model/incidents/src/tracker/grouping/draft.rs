@@ -193,7 +193,7 @@ fn cause_with_services(
     (if is_telling { cause } else { Opening::None }, dead)
 }
 
-/// Returns the other services that the page of a service takes along, each with its number of hosts.
+/// Returns the other services that the page of a service takes along, with their numbers of hosts.
 fn further_services(facts: &Facts<'_>, decision: &Decision) -> Vec<(String, u32)> {
     if decision.topic.kind != IncidentKind::Service {
         return Vec::new();

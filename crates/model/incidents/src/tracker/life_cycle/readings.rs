@@ -169,7 +169,7 @@ impl Reader<'_> {
         }
     }
 
-    /// No page has counted a relapse, so it must not renew the time of a service that was dead before.
+    /// No page has counted a relapse, so it gives a long dead service no more time to start.
     fn has_had_time_to_start(&self, host: TargetIndex) -> bool {
         let Some(state) = self.known.clocks.get(host) else {
             return false;
@@ -283,7 +283,7 @@ impl Reader<'_> {
             record.removed.as_ref().map_or(&headline.labels, |removed| &removed.labels).clone();
         labels.extend(group.map(|name| ("group".to_owned(), name.to_owned())));
         let is_page = headline.kind.is_outage() && headline.pattern == Pattern::Outage;
-        // A group whose services have paged becomes short only when it is counted after the removal.
+        // A group whose services have paged becomes short only at the count after the removal.
         let has_just_left = record.left == Some(clock) && record.services.fail_without_probe();
         if step.view.excuses(row.key, &labels) {
             Reading::Withdrawn

@@ -36,7 +36,7 @@ pub struct ServiceClock {
     /// Whether it has announced a restart, during which its host counted as well.
     #[serde(skip)]
     has_restarted: bool,
-    /// Whether its announced restart excuses it no longer, because it works on no host of its group.
+    /// Whether its announced restart has lapsed, because it works on no host of its group.
     #[serde(skip)]
     has_lapsed: bool,
     /// Whether an open incident covers its row.
@@ -228,7 +228,7 @@ impl ServiceClocks {
         self.0.iter().filter(|service| service.is_owed()).map(|service| &service.name)
     }
 
-    /// Returns when the first service that no incident covers was found dead on a host that answered.
+    /// Returns when the first service without a page was found dead on a host that answered.
     pub fn first_noticed(&self) -> Option<Clock> {
         self.0.iter().filter(|service| service.is_owed()).map(|service| service.noticed).min()
     }
@@ -253,8 +253,8 @@ impl ServiceClocks {
         services.all(|service| !service.is_owed())
     }
 
-    /// Returns when the last of the dead services failed. If it announced a restart then, its verdict
-    /// came much later, or is still to come.
+    /// Returns when the last of the dead services failed. If it announced a restart then, its
+    /// verdict came much later, or is still to come.
     pub fn last_failure(&self) -> Option<Clock> {
         self.0.iter().filter(|service| service.is_dead()).filter_map(ServiceClock::since).max()
     }
