@@ -185,9 +185,9 @@ fn is_cut_off(facts: &Facts<'_>, headline: &Headline, opened: Clock, host: Targe
     let has_just_died = |parent| {
         let failed = facts.clocks.get(parent).and_then(|state| state.failed);
         let interval = interval_of(facts.fleet, parent);
-        let page =
-            |failed| Clock::saturating_sub(failed, interval)..=failed + interval * OUTAGE_INTERVALS;
-        failed.is_some_and(|failed: Clock| page(failed).contains(&opened))
+        failed.is_some_and(|failed| {
+            failed <= opened + interval && opened <= failed + interval * OUTAGE_INTERVALS
+        })
     };
     facts.step.role != Role::Alone
         && matches!(headline.scope, IncidentScope::Parent(_))

@@ -77,7 +77,10 @@ pub fn at_deadline(
         let is_part_of_backoff = finding.hosts.len() < in_group(group).len()
             && groups.contains_key(group)
             && finding.hosts.iter().all(|&host| group_of(fleet, host) == group);
-        let (Some(cutoff), false) = (cutoff_of(&finding.hosts), is_part_of_backoff) else {
+        if is_part_of_backoff {
+            continue;
+        }
+        let Some(cutoff) = cutoff_of(&finding.hosts) else {
             continue;
         };
         // The others come along by rule 4, unless they would notify somebody else too early.
