@@ -25,8 +25,10 @@ const HEAVY: &[&str] = &[
     "e2e paging::notifications::contract::",
     "e2e paging::notifications::fleet_",
     "e2e paging::notifications::one_outage",
+    "e2e views::figures::",
     "e2e views::page::",
     "e2e views::sites::",
+    "e2e views::shop::",
     "e2e probing::probers::",
     "e2e monitor::reload::reload_of_a_large_fleet",
     "e2e cluster::shares::rolling_restart",
@@ -37,6 +39,10 @@ const HEAVY: &[&str] = &[
     "heartprobe_config tests::many_problems_are_found_fast",
     "heartprobe_config tests::million_targets_are_read_fast",
 ];
+
+/// Heavy tests that expect exact incidents of a large fleet. If the simulated fleet waits for a
+/// CPU, its hosts really are late, and the monitor says so.
+const EXACT: &[&str] = &["e2e paging::notifications::", "e2e usage::demo::story"];
 
 /// End-to-end tests that only compute.
 const COMPUTING: &[&str] = &["e2e paging::alerts::", "e2e usage::documents::"];
@@ -73,11 +79,19 @@ const FIRST: &[&str] = &[
 /// How often the load is measured. Each measurement allows at most one additional test.
 const TICK: Duration = Duration::from_millis(500);
 
+/// The first tests are long, and idle for some seconds before they load the machine. So for this
+/// long, the load is measured only every `SLOW_TICK`.
+const WARM_UP: Duration = Duration::from_mins(1);
+const SLOW_TICK: Duration = Duration::from_secs(3);
+
 /// Additional tests start while less than this fraction of all CPU time is in use.
 const MAX_LOAD: f64 = 0.6;
 
 /// The nice value of tests that only compute.
 const NICE: i32 = 7;
+
+/// The nice value of the [`EXACT`] tests. Under systemd, the monitor has -10.
+const PREFERRED: i32 = -5;
 
 /// Tests that load the machine in the same way.
 struct Lane {
@@ -121,8 +135,9 @@ fn enqueue([waiting, heavy, computing]: &mut [Lane; 3], mut cases: Vec<TestCase>
     }
 }
 
-/// Lowers the priority of the calling thread and its children. Linux leaves other threads alone.
-fn lower_priority(nice: i32) {
+/// Changes the priority of the calling thread and its children. Linux leaves other threads alone.
+/// Only root may raise it.
+fn change_priority(nice: i32) {
     let _ = rustix::process::nice(nice);
 }
 
@@ -143,12 +158,13 @@ pub fn run(
     let mut known = cases.len();
     enqueue(&mut lanes, cases);
     let (sender, ended) = mpsc::channel();
-    let mut measured_at = Instant::now();
+    let began = Instant::now();
+    let mut measured_at = began;
     let mut times = CpuTimes::now();
     thread::scope(|scope| {
         let mut result = Ok(());
         let mut build = Some(scope.spawn(|| {
-            lower_priority(NICE);
+            change_priority(NICE);
             build_more()
         }));
         while build.is_some() || lanes.iter().any(|lane| lane.running + lane.queue.len() > 0) {
@@ -164,7 +180,8 @@ pub fn run(
                 computing.width = cores..=cores;
             }
             let mut has_spare_cpu = false;
-            if measured_at.elapsed() >= TICK {
+            let tick = if began.elapsed() < WARM_UP { SLOW_TICK } else { TICK };
+            if measured_at.elapsed() >= tick {
                 let now = CpuTimes::now();
                 has_spare_cpu = now.load_since(&times) < MAX_LOAD;
                 measured_at = Instant::now();
@@ -173,9 +190,10 @@ pub fn run(
             for (index, lane) in lanes.iter_mut().enumerate() {
                 while let Some(case) = lane.next(&mut has_spare_cpu) {
                     let sender = &sender;
-                    let nice = lane.nice;
+                    let is_exact = case.matches(HEAVY) && case.matches(EXACT);
+                    let nice = if is_exact { PREFERRED } else { lane.nice };
                     scope.spawn(move || {
-                        lower_priority(nice);
+                        change_priority(nice);
                         let started = Instant::now();
                         let outcome = case
                             .run()
