@@ -49,6 +49,13 @@ pub struct PackageOptions {
     image_files: Option<Product>,
 }
 
+impl PackageOptions {
+    /// Returns the options of the README's command.
+    pub fn only_deb() -> Self {
+        Self { deb: true, ..Self::default() }
+    }
+}
+
 /// What has been built.
 pub struct Release {
     /// Where the files are.
@@ -122,7 +129,7 @@ fn debian_packages(root: &Path) -> Result<Vec<PathBuf>> {
     );
     let architecture = Architecture::native()?;
     let maintainer = maintainer::find()?;
-    process::run(&mut programs::release_build(root))?;
+    let artifacts = programs::release_build(root)?;
     let built = |product: Product| root.join("target/release").join(product.name());
     let pack = |product: Product| {
         let tree = Tree::new(root, product, &built(product), &built(Product::Full))?;
@@ -132,7 +139,7 @@ fn debian_packages(root: &Path) -> Result<Vec<PathBuf>> {
     };
     let mut files = Product::ALL.into_iter().map(pack).collect::<Result<Vec<_>>>()?;
     // The packages need this machine's glibc or a later one. The static agent runs on any host.
-    let agent = programs::link_static_agent(root)?;
+    let agent = programs::link_static_agent(root, &artifacts)?;
     let tree = Tree::new(root, Product::Agent, &agent, &built(Product::Full))?;
     let tarball = tarball(&tree, architecture)?;
     println!("{}", tarball.display());

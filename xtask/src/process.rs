@@ -11,6 +11,8 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use rustix::thread::{CapabilitySet, capabilities};
+use serde::Deserialize;
+use serde_json::Value;
 
 /// Selects the tests of the libraries that further `--package` options name. xtask has no library,
 /// so it is not built, but it gives all dependencies the features of the whole workspace.
@@ -36,6 +38,43 @@ pub fn run(command: &mut Command) -> Result<()> {
         bail!("{} ended with {status}", name(command));
     }
     Ok(())
+}
+
+/// A target that cargo has built.
+#[derive(Deserialize)]
+pub struct Artifact {
+    pub target: ArtifactTarget,
+    pub profile: ArtifactProfile,
+    pub manifest_path: PathBuf,
+    pub filenames: Vec<PathBuf>,
+    pub executable: Option<PathBuf>,
+}
+
+#[derive(Deserialize)]
+pub struct ArtifactTarget {
+    pub name: String,
+}
+
+#[derive(Deserialize)]
+pub struct ArtifactProfile {
+    pub test: bool,
+}
+
+/// Runs a command of cargo that builds, and returns what it has built or found up to date.
+pub fn build(cargo: &mut Command) -> Result<Vec<Artifact>> {
+    cargo.args(["--message-format", "json-render-diagnostics"]).stderr(Stdio::inherit());
+    let output = cargo.output().context("run cargo")?;
+    if !output.status.success() {
+        bail!("see the compiler's errors above");
+    }
+    let mut artifacts = Vec::new();
+    for line in output.stdout.split(|byte| *byte == b'\n') {
+        let message: Value = serde_json::from_slice(line).unwrap_or_default();
+        if message["reason"] == "compiler-artifact" {
+            artifacts.push(Artifact::deserialize(message).context("read cargo's output")?);
+        }
+    }
+    Ok(artifacts)
 }
 
 /// Runs `command` to its end, but for no longer than `limit`.

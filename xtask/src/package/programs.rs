@@ -8,10 +8,13 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use serde::Deserialize;
 
 use super::product::Product;
-use crate::{architecture::Architecture, process, setup};
+use crate::{
+    architecture::Architecture,
+    process::{self, Artifact},
+    setup,
+};
 
 /// Every host carries the agent, so its stripped program must be smaller than this, in bytes. The static one also has glibc.
 const AGENT_SIZE_LIMIT: u64 = 8_000_000;
@@ -119,38 +122,19 @@ impl Compiler {
     }
 }
 
-/// Returns the command of the usual release build. Selecting one package would change the features
-/// of dependencies, and compile them again.
-pub fn release_build(root: &Path) -> Command {
-    let mut cargo = process::cargo();
-    cargo.current_dir(root).args(["build", "--release", "--locked", "--target-dir", "target"]);
-    cargo
-}
-
-/// A line of cargo's JSON output.
-#[derive(Deserialize)]
-struct CargoMessage {
-    /// What was built, if that is what the line tells.
-    #[serde(default)]
-    filenames: Vec<PathBuf>,
-}
-
-/// Returns the files of the release build. Their folders differ between versions of cargo.
-fn release_files(root: &Path) -> Result<Vec<PathBuf>> {
-    let printed = process::answer(release_build(root).arg("--message-format=json"));
-    let mut files = Vec::new();
-    for line in printed.context("`cargo build --release` failed")?.lines() {
-        let message: CargoMessage = serde_json::from_str(line).context("read cargo's output")?;
-        files.extend(message.filenames);
-    }
-    Ok(files)
+/// Makes the usual release build. Selecting one package would change the features of dependencies,
+/// and compile them again.
+pub fn release_build(root: &Path) -> Result<Vec<Artifact>> {
+    let arguments = ["build", "--release", "--locked", "--target-dir", "target"];
+    process::build(process::cargo().current_dir(root).args(arguments))
 }
 
 /// Links the agent statically, from the libraries of [`release_build`].
-pub fn link_static_agent(root: &Path) -> Result<PathBuf> {
+pub fn link_static_agent(root: &Path, artifacts: &[Artifact]) -> Result<PathBuf> {
     let program = root.join("target/release/heartprobe-agent-static");
-    let files = release_files(root)?;
-    let folders: BTreeSet<_> = files.iter().filter_map(|file| file.parent()).collect();
+    // The folders of libraries differ between versions of cargo.
+    let files = artifacts.iter().flat_map(|artifact| &artifact.filenames);
+    let folders: BTreeSet<_> = files.filter_map(|file| file.parent()).collect();
     process::run(
         Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()))
             .current_dir(root)

@@ -3,10 +3,9 @@
 use std::{
     env, fs, io,
     path::{Path, PathBuf},
-    process::Stdio,
 };
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use serde_json::Value;
 
 use super::case::TestCase;
@@ -110,23 +109,12 @@ fn commands(programs: &[TestProgram]) -> Vec<String> {
 
 /// Runs cargo with these arguments, and lists the tests that it has built.
 pub fn run_build(arguments: &str) -> Result<Vec<TestCase>> {
-    let output = process::cargo()
-        .args(arguments.split(' '))
-        .args(["--message-format", "json-render-diagnostics"])
-        .stderr(Stdio::inherit())
-        .output()
-        .context("run cargo")?;
-    ensure!(output.status.success(), "see the compiler's errors above");
+    let artifacts = process::build(process::cargo().args(arguments.split(' ')))?;
     let mut cases = Vec::new();
-    for line in output.stdout.split(|byte| *byte == b'\n') {
-        let artifact: Value = serde_json::from_slice(line).unwrap_or_default();
-        if artifact["profile"]["test"] == true {
-            cases.extend(TestCase::list(
-                text(&artifact, "/target/name")?,
-                Path::new(text(&artifact, "/executable")?),
-                &Path::new(text(&artifact, "/manifest_path")?).with_file_name(""),
-            )?);
-        }
+    for artifact in artifacts.iter().filter(|artifact| artifact.profile.test) {
+        let program = artifact.executable.as_ref().context("cargo names no program for a test")?;
+        let folder = artifact.manifest_path.with_file_name("");
+        cases.extend(TestCase::list(&artifact.target.name, program, &folder)?);
     }
     Ok(cases)
 }

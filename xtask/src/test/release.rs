@@ -12,6 +12,13 @@ impl TestRun<'_> {
     /// Builds the release, and tries each of its parts.
     pub fn packages(&mut self) {
         let root = self.root;
+        self.step("package --deb", |run| {
+            if let Some(reason) = setup::missing(root, &["dpkg-shlibdeps"]) {
+                return run.cannot(&reason);
+            }
+            package::run(root, &PackageOptions::only_deb())?;
+            Ok(StepResult::Done)
+        });
         let mut release = None;
         self.step("packages", |run| {
             if !process::is_root() {
