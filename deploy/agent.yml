@@ -1,5 +1,5 @@
 # Configuration of the agent. Check it:         heartprobe agent --check --config.file agent.yml
-# All keys, with units, ranges and defaults:   docs/agent.md
+# All keys, with units, ranges and defaults:   docs/reference/agent.md
 
 # The fleet's key, a copy of the monitor's. File names are relative to this file.
 # Without a key anyone can send heartbeats in the name of this host.
@@ -17,7 +17,7 @@ keys:
 #  xdp_mode: auto
 #  stamp: 862              # also answer STAMP; the unit file says what that needs
 
-# Where heartprobe guard asks whether a service of this host lives, so that a zombie runs no jobs: docs/agent.md
+# Where heartprobe guard asks whether a service of this host lives, so that a zombie runs no jobs: docs/reference/agent.md
 #socket: /run/heartprobe-agent/agent.sock
 
 # Where heartbeats are sent.
@@ -44,7 +44,7 @@ services:
     check: {systemd: nginx.service}
     interval: 5s           # between two checks
     timeout: 2s            # a check that takes longer has failed
-#    on_failure: {restart: nginx.service}   # after three failed checks; docs/agent.md says what this needs
+#    on_failure: {restart: nginx.service}   # after three failed checks; docs/reference/agent.md says what this needs
 
   - name: page
     check: {http: "http://127.0.0.1/health"}

@@ -28,11 +28,6 @@ def on_config(config: MkDocsConfig) -> None:
             config["validation"]["links"][check] = logging.WARNING
 
 
-def on_files(files: Files, config: MkDocsConfig) -> Files:
-    """Leaves out the page that exists only because deploy/agent.yml, a conffile, names it."""
-    return Files([file for file in files if file.src_uri != "agent.md"])
-
-
 def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Files) -> str:
     """Replaces each link to a file outside the manual with its path, since the site lacks it."""
     manual = Path(config.docs_dir)

@@ -5,11 +5,12 @@
 
 #![expect(clippy::missing_panics_doc, reason = "a panic is what the fuzzer looks for")]
 
-use std::{net::SocketAddr, path::Path};
+use std::{net::SocketAddr, path::Path, sync::LazyLock};
 
 use heartprobe_agent as host;
 use heartprobe_cluster::{ballot::Ballot, gossip::Gossip, members::MemberStatus};
 use heartprobe_config as config;
+use heartprobe_fleet::Query;
 use heartprobe_history::record;
 use heartprobe_mesh_agent::{
     agent::{MeshAgent, Route},
@@ -17,6 +18,7 @@ use heartprobe_mesh_agent::{
 };
 use heartprobe_net::network;
 use heartprobe_pipeline::{SavedCounters, SavedVerdicts};
+use heartprobe_probes::{kinds, protocol};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
     agent_note::{AgentNote, HeardNotes, LastHeartbeat},
@@ -38,11 +40,12 @@ use probe_common::{
 pub type Parser = fn(&[u8]);
 
 /// Each parser by its name, which is also that of its fuzz target and of the folder with its samples.
-pub const PARSERS: [(&str, Parser); 14] = [
+pub const PARSERS: [(&str, Parser); 15] = [
     ("wire", wire),
     ("agent_note", agent_note),
     ("mesh", mesh),
     ("answer", answer),
+    ("server", server),
     ("config", config),
     ("agent_config", agent_config),
     ("file_sd", file_sd),
@@ -114,6 +117,37 @@ pub fn answer(bytes: &[u8]) {
         let _ = Pong::read(bytes, probe, std::slice::from_ref(&row), &settings, 1 << 40);
     }
     Echo::quoted(bytes);
+}
+
+/// What a server sends to each probe that asks it. The result does not depend on how the bytes
+/// arrive.
+pub fn server(bytes: &[u8]) {
+    static QUERIES: LazyLock<Vec<Query>> = LazyLock::new(|| {
+        let config = "groups:
+          - {name: a, probe: http, targets: [a], http: {body_matches: 'a.b', body_not_matches: c, follow_redirects: on}}
+          - {name: b, probe: dns, targets: [a], dns: {query_name: a, answer_matches: 'A.*7$'}}
+          - name: c
+            probe: tcp
+            targets: ['a:1']
+            query_response: [{expect: '^2(.*)', send: 'PASS sesame $1'}, {expect_bytes: ab}, {expect: c$}]";
+        let classes = read_config(config.as_bytes()).expect("it is valid").classes;
+        classes.into_iter().filter_map(|class| class.query).collect()
+    });
+    let to = SocketAddr::from(([192, 0, 2, 1], 80));
+    for query in &*QUERIES {
+        let [whole, in_parts] = [bytes.len().max(1), 3].map(|size| {
+            let mut probe = kinds::begin(query, None, to);
+            protocol::play(&mut *probe, bytes, size)
+                .0
+                .map(drop)
+                .map_err(|failed| failed.to_string())
+        });
+        assert_eq!(whole.is_ok(), in_parts.is_ok());
+        let cause = whole.err().unwrap_or_default();
+        assert!(!cause.contains(['\n', '"', '\\']), "{cause}");
+        let has_sent_password = cause.contains("; step") && !cause.contains("; step 1");
+        assert!(!has_sent_password || !cause.contains("sesame"), "{cause}");
+    }
 }
 
 /// The monitor's configuration.
@@ -193,7 +227,8 @@ pub fn member(bytes: &[u8]) {
     if status.update(bytes) {
         let mut again = MemberStatus::default();
         assert!(again.update(&status.encode()));
-        assert_eq!(again, status);
+        // Only an older release writes that it cannot.
+        assert_eq!(again, MemberStatus { reads_plain_topics: true, ..status });
     }
 }
 

@@ -11,6 +11,7 @@ mod notifications;
 mod pagers;
 mod service_guide;
 pub mod silence;
+mod silenced_incidents;
 mod silent_groups;
 mod watchdog;
 mod webhooks;

@@ -14,6 +14,7 @@ pub mod nginx;
 mod parents;
 mod paths;
 mod probers;
+pub mod queries;
 mod stamp;
 mod trace;
 mod verdicts;

@@ -183,6 +183,20 @@ impl<'net> Browser<'net> {
         }
     }
 
+    /// Taps with a finger on the middle of the element that this CSS selector finds.
+    pub fn tap(&self, selector: &str) {
+        let place = self.run(&format!(
+            "const found = document.querySelector({});
+            found.scrollIntoView({{ block: 'center' }});
+            const {{ x, y, width, height }} = found.getBoundingClientRect();
+            return {{ x: x + width / 2, y: y + height / 2 }}",
+            json!(selector)
+        ));
+        for (kind, points) in [("touchStart", json!([place])), ("touchEnd", json!([]))] {
+            self.control("Input.dispatchTouchEvent", &json!({"type": kind, "touchPoints": points}));
+        }
+    }
+
     /// Presses these keys, wherever the focus is.
     pub fn press(&self, keys: &str) {
         let strokes = keys

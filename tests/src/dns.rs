@@ -64,6 +64,11 @@ impl Dns {
         locked(&self.shared.records).insert(name.to_owned(), address);
     }
 
+    /// Removes the address of a name.
+    pub fn forget(&self, name: &str) {
+        locked(&self.shared.records).remove(name);
+    }
+
     /// Answers no question from now on, or answers again.
     pub fn silence(&self, is_silent: bool) {
         self.shared.is_silent.store(is_silent, Relaxed);

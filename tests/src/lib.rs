@@ -26,6 +26,7 @@ pub mod icmp;
 pub mod junk;
 pub mod lease;
 pub mod lists;
+pub mod mail;
 pub mod memory;
 pub mod metrics;
 pub mod net;

@@ -43,6 +43,8 @@ pub enum Answer {
     Status(u16),
     /// Nothing.
     Hang,
+    /// Status 200, and a body that ends with the connection. TLS is not closed first.
+    Unframed,
     /// Status 200, and a body without end.
     Endless,
 }
@@ -114,8 +116,9 @@ impl Drop for Server {
     }
 }
 
+/// Returns the settings of a server with this key and certificate.
 #[expect(deprecated, reason = "the product has the same algorithms")]
-fn tls(identity: &str) -> Arc<ServerConfig> {
+pub fn tls(identity: &str) -> Arc<ServerConfig> {
     let certificate = CertificateDer::from_pem_slice(identity.as_bytes()).expect("a certificate");
     let key = PrivateKeyDer::from_pem_slice(identity.as_bytes()).expect("a key");
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
@@ -163,6 +166,7 @@ fn answer(
         }
         Answer::Status(status) => status,
         Answer::Hang => return stream.read(&mut buffer).map(drop),
+        Answer::Unframed => return stream.write_all(b"HTTP/1.0 200 OK\r\n\r\nok"),
         Answer::Endless => {
             stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n")?;
             loop {

@@ -4,23 +4,24 @@ use std::{
     net::ToSocketAddrs as _,
     path::{Path, PathBuf},
     process::ExitCode,
+    slice,
     time::SystemTime,
 };
 
 use anyhow::Context as _;
 use heartprobe_actions::{
     Action, ActionEvent, ActionPhase, ActionRule, AdminState, DeliveryContext, Trigger, hold,
-    incident_event,
+    sample_incident,
 };
 use heartprobe_config as config;
 use heartprobe_fleet::{Fleet, ServiceId, Target};
-use heartprobe_incidents::{Evidence, IncidentFacts, IncidentKind, Rule, Severity};
-use heartprobe_live::{events::Subject, incidents::report::IncidentReport};
+use heartprobe_live::events::Subject;
 use heartprobe_os::{
     program::{refuse, runtime},
     stdout,
 };
 use heartprobe_storage::DEFAULT_FOLDER;
+use heartprobe_values::printable;
 use heartprobe_verdicts::{cause::CauseFacts, verdict::State};
 
 use super::api::DEFAULT_URL;
@@ -121,7 +122,9 @@ impl TestArgs {
             return Ok(refuse(&error));
         };
         if rule.trigger != Trigger::Verdicts {
-            return self.carry_out(rule, &self.incident(rule));
+            let phase = if self.end { ActionPhase::End } else { ActionPhase::Start };
+            let url = format!("{DEFAULT_URL}/incidents");
+            return self.carry_out(rule, &sample_incident(&rule.name, phase, url));
         }
         let Some(name) = &self.target else {
             return Ok(refuse(&anyhow::anyhow!(
@@ -179,58 +182,18 @@ impl TestArgs {
         // A test sets the state that it prints, so that `--end` undoes the test before it.
         let context =
             DeliveryContext { inherited: Some(AdminState::Ready), ..DeliveryContext::default() };
-        runtime()?.block_on(rule.action.carry_out(event, &context))?;
+        let mut responses = Vec::new();
+        if let Action::Webhook(webhook) = &rule.action {
+            responses = runtime()?.block_on(webhook.send(slice::from_ref(event)))?;
+        } else {
+            runtime()?.block_on(rule.action.carry_out(event, &context))?;
+        }
         stdout::print(format!("done: {what}\n"))?;
+        // Several chats report a wrong token or channel with the status 200.
+        for response in responses {
+            stdout::line(format_args!("{}", printable(&response.to_string())))?;
+        }
         Ok(ExitCode::SUCCESS)
-    }
-
-    /// Returns a message about an incident that does not exist. Its id is fixed, so that `--end` resolves it.
-    fn incident(&self, rule: &ActionRule) -> ActionEvent {
-        let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
-        let ended = self.end.then(|| now.clone());
-        let report = IncidentReport {
-            mesh: None,
-            tried: None,
-            check: None,
-            first_check: None,
-            measurement: None,
-            id: "test".to_owned(),
-            kind: IncidentKind::Down,
-            scope: "rack=test".to_owned(),
-            subject: "rack=test".to_owned(),
-            severity: Severity::Critical,
-            affected: (!self.end).into(),
-            peak: 1,
-            total: 1,
-            wave: 0,
-            relapses: 0,
-            lasting_summary: None,
-            times: Vec::new(),
-            tally: String::new(),
-            facts: IncidentFacts::default(),
-            continued: false,
-            rule: Rule::Deadline.name().to_owned(),
-            reason: Rule::Deadline.explanation().to_owned(),
-            withdrawn: 0,
-            summary: format!("rack=test: a test of the action {}; nothing is down", rule.name),
-            cause: "a test".to_owned(),
-            url: format!("{DEFAULT_URL}/incidents"),
-            labels: [("rack".to_owned(), "test".to_owned())].into(),
-            since: now,
-            until: ended.clone(),
-            onset: None,
-            ending: None,
-            ended,
-            evidence: Evidence::default(),
-            follows: Vec::new(),
-            successors: Vec::new(),
-        };
-        incident_event(
-            &rule.name,
-            if self.end { ActionPhase::End } else { ActionPhase::Start },
-            report,
-            false,
-        )
     }
 
     fn event(&self, rule: &ActionRule, fleet: &Fleet, target: &Target) -> ActionEvent {

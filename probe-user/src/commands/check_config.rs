@@ -8,6 +8,7 @@ mod limits;
 mod names;
 mod network_cost;
 mod paging;
+mod probe_cost;
 mod series;
 mod service_cost;
 mod targets;
@@ -22,8 +23,8 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_config::{self as config, Config, ReadList, TargetHost};
-use heartprobe_fleet::{Class, Fleet, HttpQuery, Probe};
+use heartprobe_config::{self as config, Config, ReadList, TargetHost, fit::FleetChecks};
+use heartprobe_fleet::{Class, Fleet, HttpQuery, Probe, Query};
 use heartprobe_live::exposition::SERIES_PER_HISTOGRAM;
 use heartprobe_os::{clock, program::refuse, stdout};
 use heartprobe_rows::histograms::RttHistograms;
@@ -71,6 +72,10 @@ pub struct CheckConfigArgs {
     #[arg(long)]
     no_dns: bool,
 
+    /// Do not read lists of targets, so that only what keeps the monitor from starting is an error
+    #[arg(long)]
+    no_lists: bool,
+
     /// Print all targets with their labels instead, as they are after relabelling
     #[arg(long)]
     targets: bool,
@@ -90,7 +95,7 @@ impl CheckConfigArgs {
                 tracing::info!("group {}: {name} stands for {url}", source.group());
             }
         }
-        let lists = config.read_lists(!self.no_dns)?;
+        let lists = if self.no_lists { Vec::new() } else { config.read_lists(!self.no_dns)? };
         if !self.no_dns {
             names::check(&config, &self.config_file, &lists)?;
         }
@@ -130,15 +135,15 @@ impl CheckConfigArgs {
         for service in fleet.unwatched_services() {
             stdout::line(format_args!("warning: {service}"))?;
         }
-        for problem in fleet.parent_problems().values() {
-            stdout::line(format_args!("warning: {problem}"))?;
-        }
         for warning in limits::warnings(&fleet, &load) {
             stdout::line(format_args!("warning: {warning}"))?;
         }
         stdout::print(fmt::from_fn(|f| calendar::write(f, &config, &fleet, clock::unix_millis())))?;
         for feature in &config.features.0 {
             stdout::print(fmt::from_fn(|f| feature.describe(&fleet, f)))?;
+        }
+        for warning in FleetChecks::of(&config).warnings(&fleet) {
+            stdout::line(format_args!("warning: {warning}"))?;
         }
         Ok(())
     }
@@ -160,11 +165,7 @@ impl fmt::Display for ConfigReport<'_> {
                 *firsts
                     .entry(Class {
                         parents: [].into(),
-                        http: class.http.clone().map(|query| HttpQuery {
-                            path: "/".into(),
-                            headers: [].into(),
-                            ..query
-                        }),
+                        query: class.query.clone().map(without_page),
                         ..class.clone()
                     })
                     .or_insert(number)
@@ -179,7 +180,6 @@ impl fmt::Display for ConfigReport<'_> {
         false_deaths::write(f, config, &hosts)?;
         self.services(f, &hosts)?;
         paging::write(f, config)?;
-        self.unwatched(f, &hosts)?;
         self.agents_by_icmp(f, &hosts)?;
         writeln!(f)?;
         let targets = counted(config.targets.len(), "target");
@@ -192,13 +192,6 @@ impl fmt::Display for ConfigReport<'_> {
         self.histograms(f, &hosts)?;
         if let Some(cluster) = &config.cluster {
             cluster::write(f, cluster, config.targets.len())?;
-        }
-        for source in &config.sources {
-            if source.files().is_ok_and(|files| files.is_empty()) {
-                let files = &source.lists;
-                let group = source.group();
-                writeln!(f, "warning: group {group}: no file matches {files}")?;
-            }
         }
         self.mass_failures(f)?;
         let keyed = if config.keyed {
@@ -328,27 +321,6 @@ impl ConfigReport<'_> {
         Ok(())
     }
 
-    /// Warns of groups with hosts that are neither pinged nor have services.
-    fn unwatched(&self, f: &mut fmt::Formatter<'_>, hosts: &[[u64; 2]]) -> fmt::Result {
-        let Self(config) = self;
-        if config.beats.adopt > 0 {
-            return Ok(());
-        }
-        let classes = config.classes.iter().zip(hosts);
-        let unwatched = classes.filter(|(class, hosts)| {
-            !class.pinged && class.services.is_empty() && **hosts != [0, 0]
-        });
-        let groups: BTreeSet<_> =
-            unwatched.map(|(class, _)| &config.groups[class.group as usize].name).collect();
-        for group in groups {
-            writeln!(
-                f,
-                "warning: group {group}: pings are off and there are no services, so nothing shows whether these hosts are alive"
-            )?;
-        }
-        Ok(())
-    }
-
     /// Notes the groups whose hosts run the agent, but get no signed pings.
     fn agents_by_icmp(&self, f: &mut fmt::Formatter<'_>, hosts: &[[u64; 2]]) -> fmt::Result {
         let Self(config) = self;
@@ -384,8 +356,10 @@ impl ConfigReport<'_> {
         if classes().any(|(class, _)| class.probe.is_connection()) {
             writeln!(
                 f,
-                "connections: included above; a TCP probe counts as one ping and reply, HTTP as 1 kB, and HTTPS as 6 kB"
+                "connections: included above; a TCP or DNS probe counts as one ping and reply, a request as 1 kB, and with TLS as 6 kB"
             )?;
+            let rates = classes().map(|(class, hosts)| (class, self::pings(class, hosts).packets));
+            writeln!(f, "{}", probe_cost::describe(rates))?;
         }
         if classes().any(|(class, _)| class.confirm_interval.is_some()) {
             let most: Traffic = classes()
@@ -456,6 +430,15 @@ impl ConfigReport<'_> {
     }
 }
 
+fn without_page(query: Query) -> Query {
+    match query {
+        Query::Http(query) => {
+            Query::Http(HttpQuery { path: "/".into(), is_url: false, headers: [].into(), ..query })
+        }
+        query => query.with_host(""),
+    }
+}
+
 /// Returns the pings to the IPv4 and IPv6 hosts of a class.
 fn pings(class: &Class, [v4, v6]: [u64; 2]) -> Traffic {
     if !class.pinged {
@@ -463,10 +446,10 @@ fn pings(class: &Class, [v4, v6]: [u64; 2]) -> Traffic {
     }
     let pings = Traffic::of_each(v4, v6) * (1.0 / class.interval.as_secs_f64());
     // A TCP probe is as large as a ping and its pong. A short HTTP answer takes 1 kB with its connection, and 6 kB with certificates.
-    let times = match &class.http {
-        None => 1.0,
-        Some(HttpQuery { tls: None, .. }) => 5.0,
-        Some(_) => 27.0,
+    let times = match &class.query {
+        None | Some(Query::Dns(_)) => 1.0,
+        Some(query) if query.uses_tls() => 27.0,
+        Some(_) => 5.0,
     };
     Traffic { bits: pings.bits * times, ..pings }
 }

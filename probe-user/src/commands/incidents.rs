@@ -7,7 +7,7 @@ pub(super) mod summary;
 use std::{fmt, process::ExitCode};
 
 use heartprobe_incidents::{IncidentKind, text::hosts};
-use heartprobe_live::incidents::report::IncidentReport;
+use heartprobe_live::incidents::report::{IncidentReport, SilenceReport};
 use heartprobe_os::program::refuse;
 use heartprobe_values::table::{Alignment, write_table};
 use heartprobe_web::api::incidents::IncidentPage;
@@ -101,7 +101,8 @@ impl IncidentsArgs {
     }
 }
 
-/// Returns the incidents as a table, the newest last; `none` if there are none.
+/// Returns the incidents as a table, by their start and with the silenced ones last; `none` if
+/// there are none.
 fn text(page: &IncidentPage, now: &ZonedDateTime, none: &str) -> String {
     let missing = page.missing.as_ref();
     let missing = missing.map_or_else(String::new, |missing| format!("{missing}\n"));
@@ -109,17 +110,31 @@ fn text(page: &IncidentPage, now: &ZonedDateTime, none: &str) -> String {
         return missing + none;
     }
     let mut incidents: Vec<_> = page.incidents.iter().collect();
-    incidents.sort_by_key(|incident| &incident.since);
+    incidents.sort_by_key(|incident| (open_silence(incident).is_some(), &incident.since));
     let rows = incidents.into_iter().map(|incident| row(incident, now));
     let rows: Vec<_> = [head(now)].into_iter().chain(rows).collect();
     missing + &table(&rows, page.next.is_some())
 }
 
+fn open_silence(incident: &IncidentReport) -> Option<&SilenceReport> {
+    if incident.until.is_none() { incident.silenced.as_ref() } else { None }
+}
+
 /// Returns the columns of a [`row`].
-fn head(now: &ZonedDateTime) -> [String; 8] {
+fn head(now: &ZonedDateTime) -> [String; 9] {
     let when = format!("when ({})", zone_name(now));
-    [when.as_str(), "severity", "kind", "scope", "affected", "id", "rule", "initial cause"]
-        .map(str::to_owned)
+    [
+        when.as_str(),
+        "severity",
+        "kind",
+        "scope",
+        "affected",
+        "id",
+        "rule",
+        "notified",
+        "initial cause",
+    ]
+    .map(str::to_owned)
 }
 
 /// Prefers `Europe/Berlin` to `CET`, which is wrong for half of the year.
@@ -128,7 +143,12 @@ fn zone_name(now: &ZonedDateTime) -> String {
     name.map_or_else(|| now.strftime("%Z").to_string(), str::to_owned)
 }
 
-fn row(incident: &IncidentReport, now: &ZonedDateTime) -> [String; 8] {
+fn row(incident: &IncidentReport, now: &ZonedDateTime) -> [String; 9] {
+    let cause =
+        incident.first_check.as_ref().map_or_else(|| incident.explanation(), ToString::to_string);
+    let silence = incident.silenced.as_ref().map(ToString::to_string);
+    let remarks: Vec<_> =
+        [cause].into_iter().chain(silence).filter(|text| !text.is_empty()).collect();
     [
         period(incident, now),
         incident.severity.name().to_owned(),
@@ -143,8 +163,20 @@ fn row(incident: &IncidentReport, now: &ZonedDateTime) -> [String; 8] {
         },
         incident.id.clone(),
         incident.rule.clone(),
-        incident.first_check.as_ref().map_or_else(|| incident.explanation(), ToString::to_string),
+        notified(incident, now).unwrap_or_else(|| "-".to_owned()),
+        remarks.join("; "),
     ]
+}
+
+/// Says whom it has notified. A time has its date if that is not the day on which it began.
+fn notified(incident: &IncidentReport, now: &ZonedDateTime) -> Option<String> {
+    let since = local(&incident.since, now);
+    Some(incident.notified.as_ref()?.sentence(|time| show(&local(time, now), &since)))
+}
+
+/// Writes a time, with its date unless that is `known`.
+fn show(time: &ZonedDateTime, known: &ZonedDateTime) -> String {
+    time.strftime(if time.date() == known.date() { "%H:%M" } else { "%F %H:%M" }).to_string()
 }
 
 fn table<const N: usize>(rows: &[[String; N]], has_more: bool) -> String {
@@ -160,32 +192,24 @@ fn local(time: &str, now: &ZonedDateTime) -> ZonedDateTime {
 
 /// Returns `22:05 to 22:13` or `since 22:05`. A time has its date if that is not the one before it, or today's.
 fn period(incident: &IncidentReport, now: &ZonedDateTime) -> String {
-    let show = |time: &ZonedDateTime, known: &ZonedDateTime| {
-        time.strftime(if time.date() == known.date() { "%H:%M" } else { "%F %H:%M" }).to_string()
-    };
     let since = local(&incident.since, now);
     let [start, end] =
         incident.are_only_noticed().map(|is_noticed| if is_noticed { " (noticed)" } else { "" });
-    match &incident.until {
-        Some(until) => {
-            let open = match incident.ended {
-                _ if incident.is_now_usual() => ", now usual",
-                Some(_) if incident.has_withdrawn() => ", silenced",
-                Some(_) if incident.continued => ", moved to another incident",
-                Some(_) => "",
-                None if incident.has_withdrawn() => ", silenced without a recovery, closes soon",
-                None if incident.continued => ", moved to another incident",
-                None => ", recovered, stays open in case it fails again",
-            };
-            format!(
-                "{}{start} to {}{end}{open}",
-                show(&since, now),
-                show(&local(until, now), &since)
-            )
-        }
-        None if start.is_empty() => format!("since {}", show(&since, now)),
-        None => format!("noticed at {}", show(&since, now)),
-    }
+    let Some(until) = &incident.until else {
+        let lead = if start.is_empty() { "since" } else { "noticed at" };
+        let silenced = if incident.silenced.is_some() { ", silenced" } else { "" };
+        return format!("{lead} {}{silenced}", show(&since, now));
+    };
+    let open = match incident.ended {
+        _ if incident.is_now_usual() => ", now usual",
+        Some(_) if incident.has_withdrawn() => ", not recovered",
+        Some(_) if incident.continued => ", moved to another incident",
+        Some(_) => "",
+        None if incident.has_withdrawn() => ", in maintenance or removed, closes soon",
+        None if incident.continued => ", moved to another incident",
+        None => ", recovered, stays open in case it fails again",
+    };
+    format!("{}{start} to {}{end}{open}", show(&since, now), show(&local(until, now), &since))
 }
 
 #[cfg(test)]

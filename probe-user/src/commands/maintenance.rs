@@ -2,7 +2,7 @@
 
 use std::{env, fmt, process::ExitCode};
 
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use heartprobe_live::maintenance::with_author;
 use heartprobe_os::program::refuse;
 use heartprobe_time::calendar::local_zone;
@@ -35,18 +35,21 @@ pub struct MaintenanceArgs {
 #[derive(Debug, Subcommand)]
 enum MaintenanceCommand {
     /// Begin or plan maintenance, which ends by itself
+    #[command(group = ArgGroup::new("length").args(["duration", "until_up"]).required(true))]
     Add {
         /// A target (in all groups that have one of this name), GROUP/TARGET, a group, a network, or a selector as for `targets --label`.
         /// A selector with job_name selects jobs
         #[arg(required_unless_present = "incident")]
         hosts: Option<String>,
-        /// In place of HOSTS: the hosts that this open incident has now
+        /// In place of HOSTS: silence this open incident with --until-up, or cover its hosts with
+        /// --for
         #[arg(long, value_name = "ID", conflicts_with_all = ["hosts", "start", "cron"])]
         incident: Option<String>,
         /// How long it lasts, up to 30 days
-        #[arg(long = "for", value_name = "DURATION", required_unless_present = "until_up")]
+        #[arg(long = "for", value_name = "DURATION")]
         duration: Option<String>,
-        /// In place of --for: mark the hosts that are down now as known dead, each until it is up again
+        /// In place of --for: mark the hosts that are down now as known dead, each until it is up
+        /// again; or silence an incident
         #[arg(long, conflicts_with_all = ["duration", "start", "cron"])]
         until_up: bool,
         /// What is done, for those who see it [default with --until-up: known dead]
@@ -74,7 +77,7 @@ enum MaintenanceCommand {
 
 #[derive(Debug, Args)]
 struct EndArgs {
-    /// The hosts as for `add`, or the id that `list` shows
+    /// The hosts as for `add`, the id that `list` shows, or that of a silenced incident
     hosts: String,
     #[command(flatten)]
     api: ApiArgs,
@@ -184,7 +187,8 @@ fn ended_text(windows: &[MaintenanceReport]) -> String {
         let id = &window.id;
         let reason = with_author(&window.reason, window.author.as_deref());
         let verb = if window.planned { "removed" } else { "ended" };
-        format!("{verb}: maintenance of {hosts}, id {id}: {reason}\n")
+        let noun = if window.silence { "silence" } else { "maintenance" };
+        format!("{verb}: {noun} of {hosts}, id {id}: {reason}\n")
     });
     lines.collect()
 }
@@ -201,7 +205,11 @@ fn table(windows: &[MaintenanceReport]) -> String {
             window.id.clone(),
             window.hosts.clone(),
             window.covers.clone().unwrap_or_else(|| window.targets.to_string()),
-            if window.until_up { "up".to_owned() } else { window.until.clone() },
+            match window {
+                MaintenanceReport { silence: true, .. } => "recovered".to_owned(),
+                MaintenanceReport { until_up: true, .. } => "up".to_owned(),
+                _ => window.until.clone(),
+            },
             with_author(&window.reason, window.author.as_deref()),
             if window.planned { window.since.clone() } else { "has begun".to_owned() },
             repeats.map_or_else(|| "-".to_owned(), |(cron, zone)| format!("{cron} ({zone})")),

@@ -13,11 +13,14 @@ use std::{
 };
 
 use anyhow::Context;
-use heartprobe_fleet::{HttpQuery, Probe};
+use heartprobe_fleet::{Probe, Query};
 use heartprobe_http::redact;
 use heartprobe_net::udp::Via;
 use heartprobe_os::program::{refuse, runtime, stop_signal};
-use heartprobe_probes::{settings as probe_config, settings::HttpSettings};
+use heartprobe_probes::{
+    dns,
+    settings::{self as probe_config, ProbeFile, QuerySettings},
+};
 use heartprobe_values::{
     address,
     address::{AddressKind, ParsedAddress},
@@ -25,7 +28,7 @@ use heartprobe_values::{
     egress::{AddressFamily, Egress},
 };
 use heartprobe_yaml::keys;
-use probe_common::{maps::ProbeKind, siphash::Key, stamp::STAMP_PORT, wire::REFLECTOR_PORT};
+use probe_common::{siphash::Key, stamp::STAMP_PORT, wire::REFLECTOR_PORT};
 
 use self::{
     connector::Connector,
@@ -39,7 +42,7 @@ const MIN_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Ping hosts once and print their answers
 ///
-/// Shows whether the reflector of a host answers, with --icmp the host itself, or with --tcp and --http a server. Needs no configuration. Exits with 0 if every
+/// Shows whether the reflector of a host answers, with --icmp the host itself, or with --tcp, --tls, --http and --dns a server. Needs no configuration. Exits with 0 if every
 /// host answered at least once, with 1 if one did not, with 2 if a name cannot be resolved or an argument is wrong.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
@@ -47,7 +50,10 @@ const MIN_INTERVAL: Duration = Duration::from_millis(1);
   heartprobe ping --icmp router-1.example.org
   heartprobe ping --tcp db-1.example.org:5432
   heartprobe ping --http https://www.example.org/healthz
+  heartprobe ping --dns www.example.org 192.0.2.53
+  heartprobe ping --probe.config.file smtp.yml mail.example.org:25
   heartprobe ping --count 0 --interval 200ms 192.0.2.10 '[2001:db8::7]:4862'")]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option of its own")]
 pub struct PingArgs {
     /// Address or name, with :PORT if it is not the usual one; for --http also a URL
     #[arg(required = true, value_name = "HOST")]
@@ -61,7 +67,7 @@ pub struct PingArgs {
     #[arg(short, long, value_name = "DURATION", default_value = "1s", value_parser = interval)]
     interval: Duration,
 
-    /// How long to wait for a pong, at most 4s, or 1m with --tcp and --http [default: 1s, or 5s with --http]
+    /// How long to wait for a pong, at most 4s, or 1m for a server [default: 1s, or 5s for a query]
     #[arg(short, long, value_name = "DURATION", value_parser = timeout)]
     timeout: Option<Duration>,
 
@@ -75,6 +81,18 @@ pub struct PingArgs {
 
     #[command(flatten)]
     flags: ProbeFlags,
+
+    /// Make a TLS handshake with HOST:PORT
+    #[arg(long, group = "probe")]
+    tls: bool,
+
+    /// Ask the name server HOST for the address of this name
+    #[arg(long, group = "probe", value_name = "NAME")]
+    dns: Option<String>,
+
+    /// File with a group's probe, and its port, http, dns, query_response or tls_config
+    #[arg(long = "probe.config.file", group = "probe", value_name = "FILE")]
+    probe_config: Option<PathBuf>,
 
     /// File with the keys of a group's http, such as headers and tls_config
     #[arg(long = "http.config.file", value_name = "FILE", requires = "http")]
@@ -118,12 +136,15 @@ fn timeout(text: &str) -> Result<Duration, String> {
 impl PingArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
-        let (hosts, key, via) = match self.check() {
+        let checked =
+            self.chosen_probe().and_then(|chosen| Ok((chosen.probe, self.check(&chosen)?)));
+        let (probe, (hosts, key, via)) = match checked {
             Ok(checked) => checked,
             Err(error) => return Ok(refuse(&error)),
         };
-        let pace = PingPace { count: self.count, interval: self.interval, timeout: self.timeout() };
-        if self.flags.is_connection() {
+        let timeout = self.timeout(probe);
+        let pace = PingPace { count: self.count, interval: self.interval, timeout };
+        let Some(kind) = probe.datagram() else {
             let connector = Connector {
                 hosts,
                 egress: self.egress(),
@@ -133,34 +154,32 @@ impl PingArgs {
                 out: io::stdout(),
             };
             return runtime()?.block_on(ping(connector));
-        }
-        let mut pinger = Pinger::new(hosts, self.probe(), key, pace, self.quiet, io::stdout())?;
+        };
+        let mut pinger = Pinger::new(hosts, kind, key, pace, self.quiet, io::stdout())?;
         pinger.via = via;
         runtime()?.block_on(ping(pinger))
     }
 
     /// Returns the timeout. A server that the monitor's defaults call `up` must not fail here.
-    fn timeout(&self) -> Duration {
+    fn timeout(&self, probe: Probe) -> Duration {
         let shortest = Duration::from_secs(1);
-        let usual = if self.flags.http { Duration::from_secs(5) } else { shortest };
+        let usual = if probe.measures_server() { Duration::from_secs(5) } else { shortest };
         let longest = self.interval.saturating_mul(MAX_IN_FLIGHT).max(shortest);
         self.timeout.unwrap_or(usual.min(longest))
     }
 
     /// Returns the hosts, the key and how pings leave, if the arguments are valid.
-    fn check(&self) -> anyhow::Result<(Vec<PingedHost>, Key, Via)> {
-        let probe = if self.flags.is_connection() { Probe::Tcp } else { Probe::Heartprobe };
+    fn check(&self, chosen: &ProbeFile) -> anyhow::Result<(Vec<PingedHost>, Key, Via)> {
+        let timeout = self.timeout(chosen.probe);
         anyhow::ensure!(
-            self.timeout() <= probe.max_timeout(),
-            "--timeout must be at most 4s, or 1m with --tcp and --http"
+            timeout <= chosen.probe.max_timeout(),
+            "--timeout must be at most 4s, or 1m with --tcp, --tls, --http and --dns"
         );
         anyhow::ensure!(
-            self.timeout() <= self.interval.saturating_mul(MAX_IN_FLIGHT),
+            timeout <= self.interval.saturating_mul(MAX_IN_FLIGHT),
             "no more than {MAX_IN_FLIGHT} pings to a host can be in flight: make --interval longer or --timeout shorter"
         );
-        let http =
-            self.http_config.as_deref().map(probe_config::load).transpose()?.unwrap_or_default();
-        let hosts = self.hosts.iter().map(|host| self.resolve(host, &http));
+        let hosts = self.hosts.iter().map(|host| self.resolve(host, chosen));
         let hosts = hosts.collect::<anyhow::Result<_>>()?;
         let key = self.key.as_deref().map(keys::read).transpose()?;
         let via = Via::of(&self.egress())
@@ -181,31 +200,47 @@ impl PingArgs {
         self.flags.family().or(of_source).unwrap_or(AddressFamily::Any)
     }
 
-    const fn probe(&self) -> ProbeKind {
-        if self.icmp {
-            ProbeKind::Icmp
-        } else if self.stamp {
-            ProbeKind::Stamp
-        } else {
-            ProbeKind::Heartprobe
+    /// Returns the probe that the options select.
+    fn chosen_probe(&self) -> anyhow::Result<ProbeFile> {
+        if let Some(file) = &self.probe_config {
+            return Ok(probe_config::load(file)?);
         }
+        let flags = [
+            (self.icmp, Probe::Icmp),
+            (self.stamp, Probe::Stamp),
+            (self.flags.tcp, Probe::Tcp),
+            (self.tls, Probe::Tls),
+            (self.flags.http, Probe::Http),
+            (self.dns.is_some(), Probe::Dns),
+        ];
+        let probe = flags.into_iter().find_map(|(is_set, probe)| is_set.then_some(probe));
+        let dns = self.dns.as_deref().map(dns::settings::for_name).transpose();
+        let settings = QuerySettings {
+            http: self.http_config.as_deref().map(probe_config::load_http).transpose()?,
+            dns: dns.map_err(|error| anyhow::anyhow!("--dns: {error}"))?,
+            ..QuerySettings::default()
+        };
+        Ok(ProbeFile { probe: probe.unwrap_or_default(), port: None, settings })
     }
 
-    fn resolve(&self, text: &str, http: &HttpSettings) -> anyhow::Result<PingedHost> {
-        let (ParsedAddress { kind, port }, url) = self.flags.parse_host(text, self.flags.http)?;
-        let http = self
-            .flags
-            .http
-            .then(|| http.query(url.as_ref()))
-            .transpose()
-            .map_err(anyhow::Error::msg)?;
+    fn resolve(&self, text: &str, chosen: &ProbeFile) -> anyhow::Result<PingedHost> {
+        let probe = chosen.probe;
+        let (ParsedAddress { kind, port }, url) =
+            self.flags.parse_host(text, probe == Probe::Http)?;
+        let query = chosen.settings.query(probe, url.as_ref())?;
         let text = redact(text);
         anyhow::ensure!(
             !self.icmp || port.is_none(),
             "{text} has a port, but ICMP has none; remove it"
         );
-        let usual = if self.stamp { STAMP_PORT } else { REFLECTOR_PORT };
-        let port = port.or(http.as_ref().map(HttpQuery::usual_port)).unwrap_or(usual);
+        let usual = match probe {
+            Probe::Stamp => Some(STAMP_PORT),
+            Probe::Heartprobe | Probe::Icmp => Some(REFLECTOR_PORT),
+            _ => query.as_ref().and_then(Query::usual_port),
+        };
+        let port = port.or(chosen.port.filter(|_| url.is_none())).or(usual).with_context(|| {
+            format!("{text} has no port, which this probe needs; write HOST:PORT, or [IPV6]:PORT")
+        })?;
         let dns_name = match kind {
             AddressKind::Name(name) => Some(name.to_owned()),
             _ => None,
@@ -237,7 +272,7 @@ impl PingArgs {
         );
         let mut host = PingedHost::new(text, *address);
         host.dns_name = dns_name;
-        host.http = http;
+        host.query = query;
         Ok(host)
     }
 }

@@ -23,11 +23,13 @@ use std::{
 
 use anyhow::Context;
 use clap::{Args as _, FromArgMatches as _};
+use heartprobe_agent::status::host_name;
 use heartprobe_config::{self as config, Config};
 use heartprobe_daemon::Daemon;
 use heartprobe_feature::Features;
 use heartprobe_history as history;
 use heartprobe_history::{History, HistoryFolder};
+use heartprobe_http::{server_config, server_names::ServerNames};
 use heartprobe_incidents::text::Locale;
 use heartprobe_live::{exposition::Exporter, snapshot::Live};
 use heartprobe_os::{
@@ -112,8 +114,9 @@ pub struct RunArgs {
     )]
     listen: String,
 
-    /// The address at which people reach the web UI, for the links in alerts [default: the listen
-    /// address, with this host's name in place of a wildcard]
+    /// The address at which people reach the web UI, for the links in alerts. The monitor also
+    /// accepts its name from browsers and proxies [default: the listen address, with this host's
+    /// name in place of a wildcard]
     #[arg(long = "web.external-url", value_name = "URL", value_parser = parse_external_url)]
     external_url: Option<String>,
 
@@ -239,8 +242,9 @@ impl RunArgs {
         let ends_with_terminal = !self.hosts.is_empty() && io::stdout().is_terminal();
         let mut terminal_closed = signal(SignalKind::hangup())?;
         let config = self.take_config()?;
+        let names = ServerNames::new(&host_name(), self.external_url.as_deref());
         let access =
-            heartprobe_http::server_config::follow(self.web_config.clone(), self.allows_changes)?;
+            server_config::follow(self.web_config.clone(), self.allows_changes, Some(names))?;
         let listener = match listener {
             Some(listener) => listener.map(TcpListener::from_std).transpose()?,
             None => Some(heartprobe_http::bind::bind(&self.listen).await?),
@@ -363,7 +367,7 @@ fn parse_external_url(text: &str) -> Result<String, String> {
 /// Returns the address of a web server that listens there.
 fn own_url(scheme: &str, listen: SocketAddr) -> String {
     if listen.ip().is_unspecified() {
-        format!("{scheme}://{}:{}", heartprobe_agent::status::host_name(), listen.port())
+        format!("{scheme}://{}:{}", host_name(), listen.port())
     } else {
         format!("{scheme}://{listen}")
     }

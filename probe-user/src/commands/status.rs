@@ -28,14 +28,18 @@ const NOBODY: &str = "no such targets";
 /// An outage of a site can be a mass failure in each of thousands of groups.
 const MAX_MASS_FAILURES: usize = 3;
 
+/// How many warnings about the configuration are shown.
+const MAX_WARNINGS: usize = 5;
+
 /// How many there are by the names of their states.
 type StateCounts = BTreeMap<String, u64>;
 
 /// Summarise the state of each group
 ///
 /// The exit status is that of a Nagios plugin: 0 if all are well, 1 if some are critical, 2 if some are dead or zombies, and 3 if
-/// some are unknown, if the monitor cannot judge or read a list of targets, or if there is no answer. Those in maintenance do not
-/// count. A job, or a group with too few working hosts, counts by the severity of its incident.
+/// some are unknown, if the monitor cannot judge or read a list of targets, or if there is no
+/// answer. Those in maintenance and silenced incidents do not count. A job, or a group with too few
+/// working hosts, counts by the severity of its incident.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe status
@@ -111,7 +115,7 @@ impl PluginStatus {
     fn of(fleet: &FleetSummary) -> Self {
         let has = |state| {
             let mut groups = fleet.groups.iter();
-            groups.any(|group| group.without_maintenance(state) != [0; 2])
+            groups.any(|group| group.unexcused(state) != [0; 2])
         };
         // Discovery may have dropped the dead hosts of a page.
         let may_have_lost_hosts = fleet
@@ -135,6 +139,7 @@ impl PluginStatus {
                 (matches!(one.kind, IncidentKind::Job | IncidentKind::Certificate)
                     || (is_remote || is_shortage) && one.until.is_none())
                     && one.severity == severity
+                    && one.silenced.is_none()
             })
         };
         let is_empty =
@@ -171,18 +176,19 @@ fn tell_unknown(why: &str) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::from(PluginStatus::Unknown as u8))
 }
 
-/// Returns how many there are in each state, and how many of these are in maintenance. The number `behind` a dead parent counts as
-/// down, and not as `unknown`.
-fn show(all: &StateCounts, in_maintenance: &StateCounts, behind: u64) -> String {
+/// Returns how many there are in each state, and how many of these are in maintenance or silenced.
+/// The number `behind` a dead parent counts as down, and not as `unknown`.
+fn show([all, in_maintenance, silenced]: [&StateCounts; 3], behind: u64) -> String {
     let counts = State::ALL.into_iter().filter_map(|state| {
         let mut count = *all.get(state.name())?;
         if state == State::Unknown {
             count = count.checked_sub(behind).filter(|&count| count > 0)?;
         }
-        let in_maintenance = in_maintenance.get(state.name());
-        let in_maintenance = in_maintenance.map(|count| format!(" ({count} in maintenance)"));
-        let in_maintenance = in_maintenance.unwrap_or_default();
-        Some(format!("{count} {}{in_maintenance}", state.name()))
+        let excuses = [(in_maintenance, "in maintenance"), (silenced, "silenced")].into_iter();
+        let excused = excuses.filter_map(|(counts, excuse)| {
+            Some(format!(" ({} {excuse})", counts.get(state.name())?))
+        });
+        Some(format!("{count} {}{}", state.name(), excused.collect::<String>()))
     });
     let behind = (behind > 0).then(|| format!("{behind} down behind a dead parent"));
     counts.chain(behind).collect::<Vec<_>>().join(", ")
@@ -212,7 +218,10 @@ fn plugin_output(status: PluginStatus, fleet: &FleetSummary, monitor: &str) -> S
         0 => format!("jobs: {}", jobs(fleet)),
         _ => format!(
             "targets: {}",
-            show(&targets, &sum(|group| &group.maintenance), fleet.sum(|group| group.behind))
+            show(
+                [&targets, &sum(|group| &group.maintenance), &sum(|group| &group.silenced)],
+                fleet.sum(|group| group.behind)
+            )
         ),
     };
     let texts = [text].into_iter().chain(notes(fleet, monitor));
@@ -233,12 +242,12 @@ pub fn text(fleet: &FleetSummary, selected: &str, monitor: &str) -> String {
         if group.targets.is_empty() {
             rows.push([&group.group, "targets", "none"].map(str::to_owned));
         }
-        for (what, counts, in_maintenance, behind) in [
-            ("targets", &group.targets, &group.maintenance, group.behind),
-            ("services", &group.services, &group.service_maintenance, 0),
+        for (what, counts, behind) in [
+            ("targets", [&group.targets, &group.maintenance, &group.silenced], group.behind),
+            ("services", [&group.services, &group.service_maintenance, &group.service_silenced], 0),
         ] {
-            if !counts.is_empty() {
-                let mut counts = show(counts, in_maintenance, behind);
+            if !counts[0].is_empty() {
+                let mut counts = show(counts, behind);
                 if what == "targets" && group.lossy > 0 {
                     counts = format!("{counts}; {} lossy", group.lossy);
                 }
@@ -249,7 +258,8 @@ pub fn text(fleet: &FleetSummary, selected: &str, monitor: &str) -> String {
     if !jobs(fleet).is_empty() {
         rows.push(["all".to_owned(), "jobs".to_owned(), jobs(fleet)]);
     }
-    let mut text = headlines::text(fleet, monitor);
+    let mut text = headlines::down(fleet).map_or_default(|line| line + "\n");
+    text += &headlines::text(fleet, monitor);
     let table = match &*rows {
         [] => format!("{NOBODY}\n"),
         rows => fmt::from_fn(|f| write_table(f, rows, Alignment::Left)).to_string(),
@@ -260,7 +270,7 @@ pub fn text(fleet: &FleetSummary, selected: &str, monitor: &str) -> String {
     text.extend(previous_key::line(fleet));
     let is_present = |state: &State| {
         let mut groups = fleet.groups.iter();
-        groups.any(|group| group.without_maintenance(*state)[0] > 0)
+        groups.any(|group| group.unexcused(*state)[0] > 0)
     };
     let states = TROUBLE.into_iter().filter(is_present).map(State::name);
     let lossy = fleet.groups.iter().any(|group| group.lossy > 0).then_some("lossy");
@@ -324,8 +334,14 @@ fn other_notes(fleet: &FleetSummary, monitor: &str) -> impl Iterator<Item = Stri
         .then(|| format!("{MAX_MASS_FAILURES} of {total} mass failures are shown"));
     let failures = fleet.mass_failures.iter().take(MAX_MASS_FAILURES).cloned().chain(omitted);
     let archive = clusters::archive_problem(fleet);
+    let warnings = fleet.config_warnings.iter().take(MAX_WARNINGS);
+    let warnings = warnings.map(|warning| format!("warning: {warning}"));
+    let further = fleet.config_warnings.len().saturating_sub(MAX_WARNINGS);
+    let further = (further > 0).then(|| format!("heartprobe check-config lists {further} more"));
     failures
         .chain(lists)
+        .chain(warnings)
+        .chain(further)
         .chain(fleet.unwatched_services.iter().cloned())
         .chain(fleet.excused_pings.iter().cloned())
         .chain(actions::notes(fleet))
@@ -391,6 +407,26 @@ mod tests {
         let expected = "HEARTPROBE OK: targets: 3 up, 2 zombie (2 in maintenance) | ";
         assert!(line.starts_with(expected), "{line}");
         assert!(text(&some, "", "").contains("--state zombie\n"));
+    }
+
+    #[test]
+    fn silenced_faults_are_shown_but_raise_no_alarm() {
+        let group =
+            group_summary(json!({"targets": {"up": 3, "dead": 2}, "silenced": {"dead": 2}}));
+        let mut fleet = fleet_summary(json!({"groups": [group]}));
+        let mut job = heartprobe_live::testing::incident("a");
+        job.headline.kind = IncidentKind::Job;
+        job.summary = "backup failed".to_owned();
+        fleet.incidents.push((&job).into());
+        assert_eq!(PluginStatus::of(&fleet), PluginStatus::Critical);
+        let silence = json!({"author": "ann", "reason": "no tape", "since": ""});
+        fleet.incidents[0].silenced = serde_json::from_value(silence).unwrap();
+        assert_eq!(PluginStatus::of(&fleet), PluginStatus::Ok);
+        assert_eq!(
+            text(&fleet, "", ""),
+            "[silenced by ann: no tape] backup failed\nfirst step: heartprobe incidents a\n\n\
+             web  targets  3 up, 2 dead (2 silenced)\n"
+        );
     }
 
     #[test]

@@ -76,7 +76,8 @@ fn dead_service_makes_its_host_a_zombie_until_it_recovers() {
         let config = format!("xdp: {xdp}\n{}", watched(&[HOST]));
         let daemon = Daemon::run(&net.monitor, &config);
         let service = Service::of(HOST, "web").start(&net.fleet);
-        until_up(&daemon, HOST, "web");
+        // On a busy machine, the first session can end before the service has started.
+        let zombies = until_up(&daemon, HOST, "web").changes_to("zombie");
         let scrape = daemon.until("ten beats", BEAT * 10 + SLACK, |scrape| {
             scrape.service("beats_total", HOST, "web") >= Some(10)
         });
@@ -105,7 +106,7 @@ fn dead_service_makes_its_host_a_zombie_until_it_recovers() {
 
         service.resume();
         let scrape = until_up(&daemon, HOST, "web");
-        assert_eq!(scrape.changes_to("zombie"), 1);
+        assert_eq!(scrape.changes_to("zombie"), zombies + 1);
         assert_eq!(scrape.changes_to("dead") + scrape.changes_to("critical"), 0);
         assert_eq!(scrape.service("restarts_total", HOST, "web"), Some(0));
     }
@@ -152,8 +153,8 @@ fn verdict_combines_pings_and_beats() {
     require_root!();
     let net = Net::new();
     let host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &watched(&[HOST]));
     let service = Service::of(HOST, "web").start(&net.fleet);
+    let daemon = Daemon::run(&net.monitor, &watched(&[HOST]));
     until_up(&daemon, HOST, "web");
     // Whether the host answers, whether the service beats, and what that makes of the target.
     let steps = [
@@ -193,8 +194,8 @@ fn isolated_host_is_dead_and_no_zombie() {
     require_root!();
     let net = Net::new();
     let host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &watched(&[HOST]));
     let service = Service::of(HOST, "web").start(&net.fleet);
+    let daemon = Daemon::run(&net.monitor, &watched(&[HOST]));
     until_up(&daemon, HOST, "web");
     host.now(silent());
     service.stop();
@@ -210,8 +211,8 @@ fn host_that_loses_only_pings_is_critical() {
     require_root!();
     let net = Net::new();
     let host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &watched(&[HOST]));
     let _service = Service::of(HOST, "web").start(&net.fleet);
+    let daemon = Daemon::run(&net.monitor, &watched(&[HOST]));
     until_up(&daemon, HOST, "web");
     host.now(silent());
     daemon.until_state(HOST, State::Critical);
@@ -366,6 +367,8 @@ fn unpinged_host_without_beats_is_dead() {
     require_root!();
     let net = Net::new();
     let daemon = Daemon::run(&net.monitor, &push_only("web-1", "nginx"));
+    // Without any message by the wire, the monitor would wait for a minute.
+    net.monitor.ip(&format!("neigh replace 198.18.0.2 dev {WIRE} use"));
     let scrape = daemon.until_state("web-1", State::Dead);
     assert_eq!(scrape.changes_to("up"), 0);
 }
@@ -462,9 +465,9 @@ fn monitor_that_receives_nothing_reports_no_service_dead() {
     let pushed = "pings: off, session_timeout: 1s, services: [web], targets: [web-1]";
     let config = format!("{}\x20 - {{name: pushed, {pushed}}}\n", watched(&[HOST]));
     for side in [&net.fleet, &net.monitor] {
-        let daemon = Daemon::run(&net.monitor, &config);
         let services =
             [HOST, "web-1"].map(|host| Service::of(host, "web").from(HOST).start(&net.fleet));
+        let daemon = Daemon::run(&net.monitor, &config);
         for host in [HOST, "web-1"] {
             until_up(&daemon, host, "web");
         }

@@ -221,7 +221,9 @@ fn outlast_damaged_records_and_lists(site: &Site<'_>, daemon: Daemon<'_>, list: 
         let events = files_in(&storage.join("events")).into_iter().max().unwrap();
         let first_end = fs::read(&events).unwrap().iter().position(|&byte| byte == 0).unwrap();
         let events = fs::File::options().write(true).open(events).unwrap();
+        // The disk has lost all blocks after the first record.
         events.set_len(first_end as u64 + 4).unwrap();
+        events.set_len(1 << 16).unwrap();
         let mut files = files_in(&storage.join("lists"));
         files.retain(|file| file.extension().is_some_and(|suffix| suffix == "json"));
         files.extend(["roster/members.1", "incidents/ended.jsonl"].map(|name| storage.join(name)));

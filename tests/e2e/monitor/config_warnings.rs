@@ -50,8 +50,11 @@ fn cluster_of_two_monitors() {
 }
 
 #[test]
-fn rule_for_a_service_that_no_host_has() {
-    let said = check("actions: [{name: a, services: [ap], agent_check: {listen: '127.0.0.1:9'}}]");
+fn rule_for_a_service_that_no_host_has_yet() {
+    let said = check(
+        "keys: none\nservices: {auto: on}\n\
+         actions: [{name: a, services: [ap], agent_check: {listen: '127.0.0.1:9'}}]",
+    );
     let warning = "warning: action a: none of its hosts has the service ap";
     assert!(said.contains(warning), "{said}");
 }

@@ -1,8 +1,9 @@
 //! Targets that web servers and DNS list: whatever becomes of these, the last good list counts.
 
-use std::time::Duration;
+use std::{thread, time::Duration};
 
 use heartprobe_tests::{
+    behaviour::{answer, silent},
     daemon::{Daemon, State, folder, heartprobe},
     dns::{Dns, dnsmasq},
     lists::ListServer,
@@ -64,6 +65,64 @@ fn invalid_entry_is_reported_and_the_others_are_probed() {
     until_metrics([1, 0]);
     set(&HOSTS);
     until_metrics([0, 1]);
+}
+
+#[test]
+fn dead_host_that_is_listed_again_keeps_its_verdict() {
+    require_root!();
+    let net = Net::new();
+    let _alive = Host::start(&net.fleet, HOSTS[0]);
+    let dying = Host::start(&net.fleet, HOSTS[1]);
+    let server = ListServer::start(&net.monitor);
+    let both = HOSTS[..2].join("\", \"");
+    server.set(Some(&both));
+    let list = "http_sd_configs: [{url: 'http://127.0.0.1:9080/hosts', refresh_interval: 1s}]";
+    let config = format!("{DEFAULTS}groups: [{{name: test, dead_after: 12, {list}}}]");
+    let daemon = Daemon::run(&net.monitor, &config);
+    daemon.until_state(HOSTS[1], State::Up);
+    dying.now(silent());
+    daemon.until_state(HOSTS[1], State::Dead);
+
+    server.set(Some(HOSTS[0]));
+    daemon.until("the removal", NOTICED, |scrape| scrape.state(HOSTS[1]).is_none());
+    server.set(Some(&both));
+    let first = poll(NOTICED, || daemon.scrape().state(HOSTS[1]));
+    assert_eq!(first, Some(State::Dead));
+    daemon.holds(HOSTS[1], State::Dead, 16);
+    dying.now(answer());
+    daemon.until_state(HOSTS[1], State::Up);
+}
+
+#[test]
+fn host_that_was_repaired_while_it_was_unlisted_gets_no_command() {
+    require_root!();
+    let net = Net::new();
+    let _alive = Host::start(&net.fleet, HOSTS[0]);
+    let repaired = Host::start(&net.fleet, HOSTS[1]);
+    let server = ListServer::start(&net.monitor);
+    let both = HOSTS[..2].join("\", \"");
+    server.set(Some(&both));
+    let files = folder();
+    let ran = files.path().join("ran");
+    let list = "http_sd_configs: [{url: 'http://127.0.0.1:9080/hosts', refresh_interval: 1s}]";
+    let rule = format!("for: 6s, command: {{start: [touch, {}]}}", ran.display());
+    let config = format!(
+        "defaults: {{interval: 1s, timeout: 500ms}}\ngroups: [{{name: test, {list}}}]\n\
+         actions: [{{name: restart, {rule}}}]"
+    );
+    let daemon = Daemon::run_in(files, &net.monitor, &config);
+    daemon.until_state(HOSTS[1], State::Up);
+    repaired.now(silent());
+    daemon.until_state(HOSTS[1], State::Dead);
+    server.set(Some(HOSTS[0]));
+    daemon.until("the removal", NOTICED, |scrape| scrape.state(HOSTS[1]).is_none());
+    repaired.now(answer());
+    // The `for` of the rule passes while nobody watches the host.
+    thread::sleep(Duration::from_secs(6));
+
+    server.set(Some(&both));
+    daemon.until_state(HOSTS[1], State::Up);
+    assert!(!ran.exists());
 }
 
 #[test]

@@ -60,12 +60,12 @@ fn empty_file_of_a_rule_opens_the_warning() {
 }
 
 #[test]
-fn torn_record_opens_the_warning_in_one_run_only() {
+fn damaged_record_opens_the_warning_in_one_run_only() {
     require_root!();
     let net = Net::new();
     let (site, daemon) = Site::start(&net);
     let file = site.storage.join("incidents/ended.jsonl");
-    let daemon = daemon.restart_unready(Signal::TERM, || fs::write(&file, "\n{\"id").unwrap());
+    let daemon = daemon.restart_unready(Signal::TERM, || fs::write(&file, "\njunk").unwrap());
     site.until(&daemon, "the warning", || site.messages_with("lost stored ended").len() == 1);
     daemon.until_incidents_are_saved();
     let daemon = daemon.restart(Signal::TERM);

@@ -49,8 +49,8 @@ fn service_survives_renaming_its_group() {
             .replace("name: test", &format!("name: {group}"))
             .replace("late_after:", services)
     };
-    let daemon = Daemon::run(&net.monitor, &config("a"));
     let _service = Service::of(HOST, "web").start(&net.fleet);
+    let daemon = Daemon::run(&net.monitor, &config("a"));
     for group in ["a", "b", "a", "c"] {
         daemon.reload(&config(group));
         let labels = [("group", group), ("target", HOST), ("service", "web")];

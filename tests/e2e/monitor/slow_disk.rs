@@ -1,6 +1,6 @@
 //! The monitor starts while opening its stored files blocks, or after a kill during a write.
 
-use std::{fs, time::Duration};
+use std::{fs, thread, time::Duration};
 
 use heartprobe_tests::{
     behaviour::{answer, silent},
@@ -91,6 +91,28 @@ fn late_incidents_end_in_the_history_and_a_host_in_maintenance_does_not_page() {
     for false_claim in [LATER, "never answered", "to=up"] {
         assert_eq!(site.messages_with(false_claim), [""; 0]);
     }
+}
+
+#[test]
+fn report_has_a_short_window_that_follows_a_slow_write() {
+    require_root!();
+    let net = Net::new();
+    let (site, daemon) = Site::start(&net);
+    let roster = site.storage.join("roster/maintenance.1");
+    site.until(&daemon, "the roster is written", || roster.exists());
+    let slow = SlowFiles::new([roster]);
+    site.command(&format!("maintenance add {ZOMBIE} --for 1h --reason deploy"));
+    thread::sleep(Duration::from_secs(3));
+    slow.answer();
+
+    site.command(&format!("maintenance add {LATER} --for 1h --reason deploy"));
+    thread::sleep(Duration::from_secs(10));
+    site.command(&format!("maintenance end {LATER}"));
+    let report = site.command("report --since 1h --csv");
+    let mut rows = report.lines().map(|line| line.split(',').collect::<Vec<_>>());
+    let column = rows.next().unwrap().iter().position(|&name| name == "maintenance_seconds");
+    let row = rows.find(|row| row[1] == LATER).unwrap();
+    assert!(row[column.unwrap()].parse::<f64>().unwrap() > 0.0, "{report}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! A fault of one of the monitor's links hides nothing behind another, and kills nothing.
 
-use std::{thread, time::Duration};
+use std::{path::Path, thread, time::Duration};
 
 use heartprobe_tests::{
     behaviour::silent,
@@ -17,6 +17,7 @@ use heartprobe_tests::{
     service::Service,
     worker::Worker,
 };
+use rustix::process::Signal;
 
 const HOST: &str = "198.19.0.1";
 const OTHER: &str = "198.19.2.1";
@@ -126,8 +127,8 @@ fn interface_that_is_recreated_three_times_kills_no_service() {
     let net = Net::new();
     let _host = Host::start(&net.fleet, HOST);
     let services = "session_timeout: 2s, services: [web], late_after:";
-    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]).replace("late_after:", services));
     let _sender = Service::of(HOST, "web").start(&net.fleet);
+    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]).replace("late_after:", services));
     for _ in 0..3 {
         daemon.until_service(HOST, "web", State::Up, after(20));
         // By then, eBPF receives the heartbeats.
@@ -224,4 +225,34 @@ fn timing_is_reported_if_all_groups_have_a_source_interface() {
         daemon.until("the engine is known", after(4), |scrape| scrape.engine("receive").is_some());
     assert_eq!(scrape.engine("receive"), Some("socket"));
     assert!(timing(&daemon).contains("timed by sockets on hp0"), "{}", timing(&daemon));
+}
+
+#[test]
+fn switch_port_that_does_not_forward_yet_kills_no_host() {
+    require_root!();
+    let net = Net::new();
+    let host = Host::start(&net.fleet, HOST);
+    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
+    daemon.until_state(HOST, State::Up);
+    // The kernel also keeps its neighbours if the carrier returns before it has looked.
+    let eviction = "net/ipv4/conf/all/arp_evict_nocarrier";
+    if Path::new("/proc/sys").join(eviction).exists() {
+        net.monitor.sysctl(eviction, "0");
+    }
+    net.fleet.ip(&format!("link set {WIRE} down"));
+    drop(host);
+    net.fleet.ip(&format!("link set {WIRE} arp off up"));
+    daemon.until_state(HOST, State::Unknown);
+    thread::sleep(Duration::from_secs(5));
+    assert_eq!(daemon.lines_with("-> dead"), [""; 0]);
+
+    let daemon = daemon.restart(Signal::TERM);
+    thread::sleep(Duration::from_secs(3));
+    assert_eq!(daemon.scrape().state(HOST), Some(State::Pending));
+
+    // The gateway's answer shows that the silence is the host's own.
+    net.fleet.ip(&format!("link set {WIRE} arp on"));
+    daemon.until("it is dead", Duration::from_secs(30), |scrape| {
+        scrape.state(HOST) == Some(State::Dead)
+    });
 }

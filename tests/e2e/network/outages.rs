@@ -212,7 +212,10 @@ fn unreachable_neighbour_is_not_blamed_on_the_monitor() {
     let net = Net::new();
     // On the wire's own network, where nobody has these addresses. The kernel asks for them three times, a second apart.
     let targets = ["198.18.0.9", "2001:db8::9"];
-    let patient = fleet(&targets).replace("interval:", "dead_after: 20, interval:");
+    // Without any reply by the wire, the monitor would wait for a minute.
+    let _host = Host::start(&net.fleet, HOST);
+    let patient =
+        fleet(&[targets[0], targets[1], HOST]).replace("interval:", "dead_after: 20, interval:");
     let daemon = Daemon::run(&net.monitor, &patient);
     for target in targets {
         daemon.until("it is dead", after(20), |scrape| scrape.state(target) == Some(State::Dead));

@@ -196,8 +196,8 @@ fn interface_that_carries_only_beats_may_fail() {
     let back = return_link(&net);
     let pushed = "pings: off, session_timeout: 1s, services: [web], targets: [web-1]";
     let config = format!("groups: [{{name: pushed, {pushed}}}]\n");
-    let daemon = Daemon::run(&net.monitor, &config);
     let _service = Service::of("web-1", "web").from(HOST).start(&net.fleet);
+    let daemon = Daemon::run(&net.monitor, &config);
     daemon.until_state("web-1", State::Up);
     interrupt(&daemon, &net, back, "web-1");
 }

@@ -172,10 +172,14 @@ fn known_dead_hosts_stay_silent_on_every_monitor_until_each_is_up() {
     assert!(shown.contains("first step") && shown.contains("from 0 of 2 monitors"), "{shown}");
     let (code, told) = tell(&["add", "--incident", id, "--until-up"]);
     assert_eq!(code, Some(0), "{told}");
+    let on_second = || printed(cluster.namespace(1), "incidents");
+    let has_spread = || on_second().contains("silenced by ann via sudo: known dead").then_some(());
+    poll(WITHIN, has_spread).unwrap_or_else(|| panic!("{}", on_second()));
+    assert_eq!(tell(&["add", HOST, "--until-up"]).0, Some(0));
     let listed = || printed(cluster.namespace(0), "incidents");
     let is_quiet = || Some(listed()).filter(|listed| !listed.contains("\nsince "));
     let listed = poll(WITHIN, is_quiet).unwrap_or_else(|| panic!("{}", listed()));
-    assert!(!listed.contains("recovered"), "{listed}");
+    assert!(!listed.contains(", recovered"), "{listed}");
     hosts[1].now(silent());
     first.until_state(ALIVE, State::Dead);
     assert_eq!(tell(&["add", ALIVE, "--until-up"]).0, Some(0));
@@ -210,7 +214,7 @@ fn hanging_disk_delays_neither_start_nor_stop() {
         // Reading it blocks until there is a writer.
         mkfifoat(CWD, path.join(file), Mode::RUSR | Mode::WUSR).unwrap();
     }
-    fs::write(path.join("template"), "").unwrap();
+    fs::write(path.join("template"), "{{ targets | length }}").unwrap();
     let config = config(path);
     let mut daemon = Daemon::run_in(folder, &net.monitor, &config);
     daemon.until_state(HOST, State::Up);

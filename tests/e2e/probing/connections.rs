@@ -20,13 +20,13 @@ const SERVER_V6: &str = "[2001:db8:1::1]:8080";
 const SILENT: &str = "198.18.64.1:8080";
 
 /// As [`fleet`], with these further keys of the group.
-fn group(keys: &[&str], targets: &[&str]) -> String {
+pub fn group(keys: &[&str], targets: &[&str]) -> String {
     format!("{}    {}\n", fleet(targets), keys.join("\n    "))
 }
 
 /// Waits until a target is in this state, and checks what the API gives as the cause.
 #[track_caller]
-fn expect(daemon: &Daemon<'_>, target: &str, state: State, cause: &str) {
+pub fn expect(daemon: &Daemon<'_>, target: &str, state: State, cause: &str) {
     let is_there = |scrape: &heartprobe_tests::metrics::Scrape| scrape.state(target) == Some(state);
     daemon.until(&format!("{target} is {state:?}"), after(20), is_there);
     let encoded: Vec<_> = target.bytes().map(|byte| format!("%{byte:02x}")).collect();

@@ -101,8 +101,8 @@ fn host_that_outlives_its_service_is_a_zombie() {
     require_root!();
     let net = Net::new();
     let config = pinged(&[HOST]).replace("probe:", "session_timeout: 1s, services: [web], probe:");
-    let daemon = Daemon::run(&net.monitor, &config);
     let service = Service::of(HOST, "web").start(&net.fleet);
+    let daemon = Daemon::run(&net.monitor, &config);
     daemon.until_service(HOST, "web", State::Up, after(4));
     daemon.until_state(HOST, State::Up);
     service.stop();

@@ -28,8 +28,9 @@ fn hosts_behind_a_dead_switch_are_unknown_until_it_recovers() {
     let peers: Vec<_> = all.iter().map(|host| Host::start(&net.fleet, host)).collect();
     let config = behind("core/198.19.0.1")
         .replace("name: test", "name: test\n    session_timeout: 1s\n    services: [web]");
-    let daemon = Daemon::run(&net.monitor, &config);
+    // On a busy machine, the daemon takes longer to get ready than a session lasts.
     let services = HOSTS.map(|host| Service::of(host, "web").start(&net.fleet));
+    let daemon = Daemon::run(&net.monitor, &config);
     for host in HOSTS {
         daemon.until_service(host, "web", State::Up, after(4));
     }

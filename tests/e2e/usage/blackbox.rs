@@ -10,16 +10,17 @@ use std::{
 use heartprobe_tests::{
     daemon::{Daemon, State, heartprobe},
     dns::Dns,
-    http,
+    http, mail,
     metrics::Scrape,
     net::Net,
     process::{Process, eventually},
     require_root,
+    server::VALID,
 };
 use serde_json::json;
 
 use self::Expected::{Down, Explained, Up};
-use crate::probing::nginx::Nginx;
+use crate::probing::{nginx::Nginx, queries::name_server};
 
 const WITHIN: Duration = Duration::from_mins(1);
 const EXPORTER: &str = "127.0.0.1:9115";
@@ -46,6 +47,9 @@ server {
   location = /to-ftp { return 302 ftp://shop.test/; }
   location ~ ^/hops/x(x*)$ { return 302 /hops/$1; }
   location = /hops/ { return 200; }
+  location = /posted { set $sent $request_method$content_length; if ($sent != "POST2") { return 405; } return 200; }
+  location = /see-posted { return 302 /posted; }
+  location = /repeat-posted { return 307 /posted; }
   location = /chunked { ssi on; ssi_types *; try_files /early =404; }
 }
 server { listen 80; server_name shop.test; return 301 https://shop.test/; }
@@ -64,10 +68,27 @@ const MODULES: &str = "modules:
   title: {prober: http, http: {fail_if_body_not_matches_regexp: ['<title>.{1,60}</title>']}}
   not_body: {prober: http, http: {fail_if_body_matches_regexp: [maintenance]}}
   token: {prober: http, http: {bearer_token: sesame}}
-  post: {prober: http, http: {method: POST}}
+  post: {prober: http, http: {method: POST, body: '{}'}}
+  head: {prober: http, http: {method: HEAD}}
+  proxied: {prober: http, http: {proxy_url: 'http://198.19.0.1'}}
   trusting: {prober: http, http: {tls_config: {ca_file: ROOT}}}
   careless: {prober: http, http: {tls_config: {insecure_skip_verify: true}}}
   tcp: {prober: tcp}
+  smtp: {prober: tcp, timeout: 1s, tcp: {tls_config: {insecure_skip_verify: true}, query_response: [
+    {expect: '^220 (.+) ESMTP$'}, {send: 'EHLO prober'}, {expect: '^250 (START.*)', send: '${1}'}, {expect: ^220},
+    {starttls: true}, {send: AUTH sesame}, {expect: ^235}, {send: QUIT}]}}
+  strict_smtp: {prober: tcp, tcp: {query_response: [{expect: ^220, send: STARTTLS}, {expect: ^220, starttls: yes}]}}
+  bytes: {prober: tcp, tcp: {query_response: [{expect: ^220}, {send: !!binary QVVUSCBzZXNhbWU=}, {expect: ^235}]}}
+  request: {prober: tcp, tcp: {tls: true, tls_config: {insecure_skip_verify: true}, query_response: [
+    {send: GET / HTTP/1.0}, {send: \"\\r\"}, {expect: ' 200 OK$'}]}}
+  dns: {prober: dns, timeout: 1s, dns: {query_name: shop.test}}
+  dns_tcp: {prober: dns, dns: {query_name: shop.test, query_type: A, transport_protocol: tcp}}
+  dns_missing: {prober: dns, dns: {query_name: blog.test, query_type: A}}
+  dns_absent: {prober: dns, dns: {query_name: blog.test, query_type: A, valid_rcodes: [NXDOMAIN]}}
+  dns_record: {prober: dns, dns: {query_name: shop.test, query_type: A, validate_answer_rrs: {
+    fail_if_none_matches_regexp: ['^shop.test.\\t0\\tIN\\tA\\t192.0.2.7$']}}}
+  dns_other: {prober: dns, dns: {query_name: shop.test, query_type: A, validate_answer_rrs: {
+    fail_if_not_matches_regexp: [192.0.2.8]}}}
   tls: {prober: tcp, tcp: {tls: true, tls_config: {ca_file: ROOT}}}
   named_tls: {prober: tcp, tcp: {tls: true, tls_config: {ca_file: ROOT, server_name: shop.test}}}
   public_tls: {prober: tcp, tcp: {tls: true}}
@@ -123,8 +144,28 @@ const PAIRS: &[(&str, &str, &str, Expected)] = &[
     ("body", "/late", "", Explained("after the first 128 KiB")),
     ("title", "/latin-1", "", Up),
     ("title", "/", "", Down("does not match")),
-    ("not_body", "/sorry", "", Explained("fail_if_body_matches_regexp")),
-    ("post", "/", "", Explained("needs method: POST")),
+    ("not_body", "/", "", Up),
+    ("not_body", "/sorry", "", Down("matches body_not_matches")),
+    ("post", "/posted", "", Up),
+    ("post", "/repeat-posted", "", Up),
+    ("post", "/see-posted", "", Down("status 405")),
+    ("head", "/to-root", "", Up),
+    ("head", "/posted", "", Down("status 405")),
+    ("proxied", "/", "", Explained("needs proxy_url")),
+    ("smtp", ":25", "", Up),
+    ("smtp", ":80", "", Down("step 1 of query_response got nothing")),
+    ("smtp", ":81", "", Down("refused")),
+    ("strict_smtp", ":26", "", Down("step 2 of query_response starts TLS")),
+    ("bytes", ":27", "", Up),
+    ("request", ":443", "", Up),
+    ("dns", "198.18.0.2", "", Up),
+    ("dns_tcp", "198.18.0.2:53", "", Up),
+    ("dns_tcp", "198.18.0.2:54", "", Down("refused")),
+    ("dns_missing", "198.18.0.2", "", Down("got NXDOMAIN")),
+    ("dns_absent", "198.18.0.2", "", Up),
+    ("dns_record", "198.18.0.2", "", Up),
+    ("dns_other", "198.18.0.2", "", Down("got A 192.0.2.7")),
+    ("http_2xx", "http://nowhere.test/", "", Down("no such name")),
     ("token", "/private", "", Up),
     ("token", "/to-private", "", Up),
     ("trusting", "https://shop.test/", "", Up),
@@ -194,8 +235,11 @@ fn import(nginx: &Nginx) -> String {
 
 #[test]
 fn imported_modules_give_the_results_of_blackbox_exporter() {
-    require_root!("prometheus-blackbox-exporter", "nginx", "openssl");
+    require_root!("prometheus-blackbox-exporter", "dnsmasq", "nginx", "openssl");
     let net = Net::new();
+    let _name_server = name_server(&net, "192.0.2.7");
+    let _mail =
+        [25, 26, 27].map(|port| mail::serve(&net.fleet, &format!("198.19.0.1:{port}"), VALID));
     let (nginx, dns) = start_servers(&net);
     let _breaks_off = http::serve(&net.fleet, "198.19.0.1:82".parse().unwrap(), |mut stream| {
         let answer = b"HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\nall is well";
@@ -219,7 +263,7 @@ fn imported_modules_give_the_results_of_blackbox_exporter() {
 
     let is_judged =
         |scrape: &Scrape| scrape.targets("up") + scrape.targets("zombie") + 1 == PAIRS.len() as u64;
-    daemon.until("all but the POST have a verdict", WITHIN, is_judged);
+    daemon.until("all but the proxied one have a verdict", WITHIN, is_judged);
     let targets = daemon.json("targets");
     let mut wrong = String::new();
     for (number, ((module, target, host, expected), is_up)) in

@@ -254,7 +254,7 @@ fn check_config_warns_about_settings_that_cannot_work() {
         "groups: [{{name: web, pings: off, targets: [{HOST}, 198.19.0.2]}}]
 actions:
   - {{name: a, command: {{start: [/no/such/program], end: [{script}]}}}}
-  - {{name: b, file: {{path: /no/such/list, template: nginx}}}}
+  - {{name: b, file: {{path: /no/such/list, template: nginx, values: {{port: 80}}}}}}
   - {{name: c, command: {{start: [sh, -c, 'true']}}}}
 "
     );
@@ -267,7 +267,6 @@ actions:
         "action a: command.start: there is no program /no/such/program",
         &format!("action a: command.end: {script} is not executable"),
         "action b: file.path: there is no folder /no/such",
-        "write values: {port: 8080} under file",
     ] {
         assert!(said.contains(warning), "{warning}: {said}");
     }

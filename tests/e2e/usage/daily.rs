@@ -36,6 +36,37 @@ fn fleet_rows(net: &Net, count: usize) -> Vec<String> {
 }
 
 #[test]
+fn misspelt_rule_is_refused_or_shown_until_discovery_mends_it() {
+    require_root!();
+    let net = Net::new();
+    let config = |targets: &str, site: &str| {
+        format!(
+            "groups: [{{name: web, {targets}}}]\n\
+             actions: [{{name: pager, trigger: incidents, labels: {{site: {site}}}, \
+             webhook: {{url: 'http://127.0.0.1:9/'}}}}]"
+        )
+    };
+    let fixed = "labels: {site: fra}, targets: [198.19.0.1]";
+    let daemon = Daemon::run_in(folder(), &net.monitor, &config(fixed, "fra"));
+    daemon.configure(&config(fixed, "frq"));
+    let (code, errors) = ask(&net, "reload");
+    assert_eq!(code, Some(1), "{errors}");
+    assert!(errors.contains("heartprobe.yml:2:") && errors.contains("site: fra?"), "{errors}");
+
+    let list = |site| format!("- {{targets: [198.19.0.1], labels: {{site: {site}}}}}");
+    daemon.write("web.yml", &list("fra"));
+    daemon.configure(&config("file_sd_configs: [{files: [web.yml]}]", "frq"));
+    let warning = "warning: action pager: no target has the label site: frq";
+    let (code, said) = ask(&net, "reload");
+    assert_eq!((code, said.contains(warning)), (Some(0), true), "{said}");
+    assert!(ask(&net, "status").1.contains(warning));
+
+    daemon.write("web.yml", &list("frq"));
+    let is_mended = || (!ask(&net, "status").1.contains(warning)).then_some(());
+    assert!(poll(WITHIN, is_mended).is_some());
+}
+
+#[test]
 fn reload_prints_what_changed_and_the_events_keep_it() {
     require_root!();
     let net = Net::new();

@@ -16,7 +16,10 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::views::top::{SIZES, Screen};
+use crate::views::{
+    top::{SIZES, Screen},
+    web_access::begin_maintenance,
+};
 
 /// Longer than the story.
 const WITHIN: Duration = Duration::from_mins(3);
@@ -176,6 +179,26 @@ fn page_shows_the_timing_and_the_story() {
     browser.until(
         "document.querySelectorAll('.sites .median')[2].getAttribute('d').split('H').length > 3",
     );
+}
+
+#[test]
+fn buttons_work_with_and_without_root() {
+    require_root!("chromedriver", "chromium");
+    for program in [heartprobe(), heartprobe_as_nobody()] {
+        let net = Net::new();
+        let browser = Browser::start(&net.monitor);
+        let (demo, _temporary) = start(&net, program);
+        until_printed(&demo, "hosts are up");
+        browser.open(&format!("http://{}/?group=cache", Daemon::web()));
+        begin_maintenance(&browser);
+        let windows = http::get(&net.monitor, Daemon::web(), "/api/v1/maintenance").unwrap();
+        assert!(windows.body.contains(r#""author":"root""#), "{}", windows.body);
+
+        let mut command = heartprobe_as_nobody();
+        command.args(["maintenance", "end", "cache"]);
+        let ended = net.monitor.enter(|| command.output()).unwrap();
+        assert!(ended.status.success(), "{ended:?}");
+    }
 }
 
 #[test]

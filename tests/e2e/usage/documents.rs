@@ -216,7 +216,7 @@ fn functions_named_in_pages_exist() {
 /// the extracted manual.
 #[test]
 fn documents_that_releases_name_keep_their_paths() {
-    let names = "agent getting-started install operating runbooks security sizing";
+    let names = "getting-started install operating reference/agent runbooks security sizing";
     let folder = folder();
     let output = heartprobe().arg("extract").arg(folder.path()).output();
     assert!(output.unwrap().status.success());

@@ -18,6 +18,7 @@ use heartprobe_tests::{
     net::{Namespace, Net, WIRE},
     process::{Process, poll},
     require_root,
+    server::Server,
 };
 use tempfile::TempDir;
 
@@ -25,6 +26,10 @@ use crate::hosts::agent_program::heartprobe_agent;
 
 /// How long a block may take.
 const WITHIN: Duration = Duration::from_mins(4);
+
+/// The chat that the pages name, and the address of the server that takes its place.
+const SLACK: &str = "https://hooks.slack.com";
+const CHAT: &str = "127.0.0.1:9081";
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
@@ -125,7 +130,8 @@ impl Machine {
 
     /// Runs a block, and returns what it has printed.
     fn follow(&self, block: &Block, key: &str) -> String {
-        let printed = self.succeed(&block.commands.replace("echo KEY ", &format!("echo {key} ")));
+        let commands = block.commands.replace("echo KEY ", &format!("echo {key} "));
+        let printed = self.succeed(&commands.replace(SLACK, &format!("http://{CHAT}")));
         print!("{printed}");
         let shown = block.output.as_deref().unwrap_or_default();
         assert!(is_like(&printed, shown), "expected:\n{shown}");
@@ -139,7 +145,10 @@ fn getting_started_leads_to_a_message() {
     let net = Net::new();
     net.reject_pings(true);
     net.monitor.ip(&format!("addr add 192.0.2.1/24 dev {WIRE}"));
-    net.fleet.ip(&format!("addr add 192.0.2.10/24 dev {WIRE}"));
+    for host in [10, 20, 21] {
+        net.fleet.ip(&format!("addr add 192.0.2.{host}/24 dev {WIRE}"));
+    }
+    let chat = Server::start(&net.monitor, CHAT, None);
     let [monitor, host] = [&net.monitor, &net.fleet].map(Machine::start);
     let blocks = blocks("docs/getting-started.md");
     let last_output = blocks.iter().rev().find_map(|block| block.output.as_ref());
@@ -164,6 +173,7 @@ fn getting_started_leads_to_a_message() {
         }
     }
     assert_eq!(monitor.succeed(&format!("cat {own_files}")), "mine\nmine\n");
+    assert!(chat.accepted() >= 2, "the chat gets the sample and the page");
 
     let seen_by_grafana = monitor.succeed(
         "url=$(sed -n 's/^ *url: //p' /etc/grafana/provisioning/datasources/heartprobe.yml)
@@ -228,7 +238,13 @@ fn upgrade_leaves_a_unit_running_if_its_configuration_is_refused() {
     assert!(refused.contains("add `keys: none`"), "{refused}");
     assert!(refused.contains("try-restart heartprobe-prometheus.service "), "{refused}");
 
-    machine.succeed("echo 'keys: none' >> /etc/heartprobe/heartprobe.yml");
+    // The monitor starts with a broken list too.
+    machine.succeed(
+        "cd /etc/heartprobe
+        echo 'keys: none' >> heartprobe.yml
+        echo 'groups: [{name: web, file_sd_configs: [{files: [list.yml]}]}]' >> heartprobe.yml
+        echo '- targets: [192.0.2.1, 192.0.2.010]' > list.yml",
+    );
     let accepted = machine.succeed(&upgrade);
     assert!(accepted.contains("try-restart heartprobe.service "), "{accepted}");
 

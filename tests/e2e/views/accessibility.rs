@@ -15,9 +15,10 @@ use serde_json::Value;
 const AXE: &str = "../target/tools/axe/node_modules/axe-core/axe.min.js";
 
 /// Each view, with a text that it has when all is there.
-const VIEWS: [(&str, &str); 9] = [
+const VIEWS: [(&str, &str); 10] = [
     ("", "198.19.0.9 down since"),
     ("incidents", "198.19.0.9"),
+    ("events", "198.19.0.9"),
     ("services", "postgres"),
     ("jobs", "backup"),
     ("maintenance", "patches"),

@@ -8,6 +8,7 @@ use crate::views::page::assert_quiet;
 const HEALTHY: &str = "
     const { show } = await import(new URL('page/report.js', document.baseURI));
     const report = await (await fetch('api/v1/report?since=1h')).json();
+    report.parameters = { since: '1h' };
     const step = { time: report.since, rtt_seconds: Array(5).fill(0.01), loss: 0, down: 0, unreachable: 0, observed: 1 };
     const site = { scope: 'site=ams', labels: [['site', 'ams']], rtt_median_seconds: 0.01, rtt_p95_seconds: 0.01, loss: 0,
         observed_seconds: 60, pings_sent: 60, pings_lost: 0, unreachable: 0 };

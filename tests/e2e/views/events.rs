@@ -4,7 +4,7 @@ use std::{
     fs,
     process::Command,
     thread,
-    time::{Duration, Instant},
+    time::{Duration, Instant, UNIX_EPOCH},
 };
 
 use heartprobe_tests::{
@@ -57,8 +57,8 @@ fn history_survives_a_killed_monitor() {
     let recorded = |scrape: &heartprobe_tests::metrics::Scrape| {
         scrape.count("heartprobe_events_recorded_timestamp_seconds", &[])
     };
-    let earlier = recorded(&daemon.scrape());
-    daemon.until("the event is recorded", NOTED, |scrape| recorded(scrape) > earlier);
+    let now = UNIX_EPOCH.elapsed().unwrap().as_secs();
+    daemon.until("the event is recorded", NOTED, |scrape| recorded(scrape) > Some(now));
 
     let daemon = daemon.restart(Signal::KILL);
     assert_eq!(dead(&net), before);

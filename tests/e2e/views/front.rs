@@ -132,9 +132,10 @@ fn assert_list_stays_in_place(browser: &Browser<'_>) {
 fn assert_unpinged_host_has_an_availability(browser: &Browser<'_>) {
     let text = browser.run_async(
         "const { smokeSection } = await import(new URL('page/smoke.js', document.baseURI));
-         const steps = [{ rtt_seconds: null, loss: null, down: 0, observed: 1 }];
+         const [since, until] = ['2026-01-01T00:00Z', '2026-01-01T00:01Z'];
+         const steps = [{ time: since, rtt_seconds: null, loss: null, down: 0, observed: 1 }];
          const availability = [{ days: 1, availability: 1, observed_seconds: 86400 }];
-         return smokeSection({ parameters: { group: 'web' }, report: { scope: 'group=web', steps, availability } }, 800).textContent;",
+         return smokeSection({ parameters: { group: 'web' }, report: { scope: 'group=web', since, until, step_seconds: 60, steps, availability } }, 800).textContent;",
     );
     let expected = "No pings were measured in this time.Available in the lastday 100 %";
     assert!(text.as_str().unwrap().ends_with(expected), "{text}");
@@ -177,7 +178,7 @@ fn dead_site_is_readable_on_a_phone() {
     // Ten other names begin with this one.
     browser.write("#search", "198.19.0.1");
     browser.until(
-        "['#headlines', '#hosts', '#totals'].map((id) => document.querySelector(id).offsetTop)
+        "['#hosts', '#headlines', '#totals'].map((id) => document.querySelector(id).offsetTop)
             .every((top, at, tops) => at === 0 || tops[at - 1] < top)",
     );
     browser.write("#search", "\u{E007}");
@@ -220,6 +221,12 @@ fn assert_only_hosts_of_a_slow_incident_are_slow(browser: &Browser<'_>) {
              withSlowness({ state: 'up', cause: '', labels: { site }, rtt_seconds, usual_rtt_seconds: 0.087 }, incidents).cause);",
     );
     assert_eq!(causes, json!(["128 ms, usually 87", "", ""]));
+    let causes = browser.run_async(
+        "const { withSlowness } = await import(new URL('page/slow.js', document.baseURI));
+         const host = { group: 'a', target: 'b', state: 'up', cause: '', usual_rtt_seconds: 0.274 };
+         return [3, 0.0012].map((rtt_seconds) => withSlowness({ ...host, rtt_seconds }, [{ kind: 'slow', scope: 'target=a/b' }]).cause);",
+    );
+    assert_eq!(causes, json!(["3,000 ms, usually 274", ""]));
 }
 
 fn assert_sentence_has_one_zone(browser: &Browser<'_>) {

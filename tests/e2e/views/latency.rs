@@ -131,7 +131,7 @@ fn assert_report_suits_a_carrier(browser: &Browser<'_>) {
     browser.until("document.querySelector('.report .plot').clientWidth === document.querySelector('#page').clientWidth");
     browser.until("/0 %.*(25|50) %/.test(document.querySelector('.report .plot').textContent)");
     let csv = browser.run_async(
-        "return (await fetch(document.querySelector('[download=\"latency.csv\"]').href)).text();",
+        "return (await fetch(document.querySelector('[download^=latency]').href)).text();",
     );
     assert!(csv.as_str().unwrap().contains(",198.19.32.0/24"), "{csv}");
     let bars = browser.run_async(

@@ -143,7 +143,7 @@ fn dead_host_is_shown_and_explained() {
     browser.until(&lists("probes in a row"));
     browser.until(&lists(victim));
     browser.until(&map_shows("dead"));
-    browser.until("document.title.startsWith('1 dead')");
+    browser.until("document.title.startsWith('1 down')");
     browser.until(&format!("document.querySelector('#changes').innerText.includes('{victim}')"));
 
     // Who is in maintenance is counted apart.

@@ -165,6 +165,32 @@ fn page_works_below_a_path_without_its_last_slash() {
     browser.until(&format!("document.body.innerText.includes('{HOST}')"));
 }
 
+#[test]
+fn monitor_on_loopback_answers_only_for_its_own_names() {
+    require_root!("curl");
+    let net = Net::new();
+    let mut program = Command::new("sh");
+    let flags = "--web.enable-lifecycle --web.external-url https://hp.example/hp";
+    program.args(["-c", &format!("exec \"$0\" \"$@\" {flags}")]).arg(heartprobe().get_program());
+    let _daemon = Daemon::run_by(program, &net.monitor, &fleet(&[HOST]));
+    let machine = fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
+    for (method, path) in [("GET", "targets"), ("PUT", "actions/hold")] {
+        let ask = |name: &str| {
+            let host = format!("Host: {name}:9862");
+            let origin = format!("Origin: http://{name}:9862");
+            let url = format!("http://127.0.0.1:9862/api/v1/{path}");
+            let flags = ["-si", "--noproxy", "*", "-X", method, "-H", &host, "-H", &origin, &url];
+            net.monitor.run("curl", &flags)
+        };
+        let refusal = ask("rebound.example");
+        assert!(refusal.starts_with("HTTP/1.1 403"), "{refusal}");
+        assert!(refusal.contains("--web.external-url"), "{refusal}");
+        for name in ["127.0.0.1", "localhost", machine.trim(), "hp.example"] {
+            assert!(ask(name).starts_with("HTTP/1.1 200"), "{method} {name}");
+        }
+    }
+}
+
 /// The user and group IDs of accounts in the tests of changes.
 const MONITOR_ID: u32 = 998;
 const ANN_ID: u32 = 1000;
@@ -219,6 +245,29 @@ fn only_root_the_monitors_user_and_its_group_make_changes() {
 }
 
 #[test]
+fn browser_of_root_has_the_buttons_after_a_default_installation() {
+    require_root!("chromium", "chromedriver");
+    let net = Net::new();
+    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
+    let browser = Browser::start(&net.monitor);
+    for (width, name) in [(1280, "127.0.0.1"), (390, "localhost")] {
+        browser.emulate(width, "light");
+        browser.open(&format!("http://{name}:9862/?group=test"));
+        begin_maintenance(&browser);
+    }
+    let windows = daemon.json("maintenance");
+    assert_eq!([&windows[0]["author"], &windows[1]["author"]], ["root"; 2]);
+}
+
+/// Begins maintenance of the group that the browser shows.
+pub fn begin_maintenance(browser: &Browser<'_>) {
+    browser.click("#place .change");
+    browser.until("document.querySelector('dialog .primary').ariaDisabled === 'false'");
+    browser.write("dialog [name=reason]", "work\u{E007}");
+    browser.until("document.querySelector('dialog').innerText.includes('In maintenance until')");
+}
+
+#[test]
 fn accounts_outside_the_monitors_user_namespace_make_no_changes() {
     require_root!("unshare");
     let net = Net::new();
@@ -232,7 +281,7 @@ fn accounts_outside_the_monitors_user_namespace_make_no_changes() {
 
 #[test]
 fn plain_reverse_proxy_passes_on_no_changes() {
-    require_root!("nginx", "curl");
+    require_root!("nginx", "curl", "chromium", "chromedriver");
     let net = Net::new();
     let _daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
     let files = folder();
@@ -259,4 +308,11 @@ fn plain_reverse_proxy_passes_on_no_changes() {
     assert_eq!(status("GET", "http://127.0.0.1:8080/api/v1/summary"), "200");
     assert_eq!(status("PUT", "http://127.0.0.1:8080/api/v1/actions/hold"), "403");
     assert_eq!(status("PUT", "http://127.0.0.1:9862/api/v1/actions/hold"), "200");
+
+    let browser = Browser::start(&net.monitor);
+    browser.open("http://127.0.0.1:8080/?group=test");
+    browser.click("#place .change");
+    browser
+        .until("/sudo heartprobe.*only root/s.test(document.querySelector('.instead').innerText)");
+    browser.until("!document.querySelector('dialog .primary')");
 }

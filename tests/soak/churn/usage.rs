@@ -43,7 +43,8 @@ struct Bound {
 
 /// Each round brings new names of every kind, so a leak adds at least 1 per round to a count. The
 /// larger allowances are for what the monitor keeps for longer than the soak runs, such as removed
-/// hosts and ended incidents. `docs/sizing.md` lists the limits of that.
+/// hosts and ended incidents. That is limited to 50,000 steps of actions, 1,000 ended incidents,
+/// 1,000 finished orders and 100,000 removed hosts, and takes about 50 MB at these limits.
 const BOUNDS: [Bound; 6] = [
     Bound::new("the heap", &[|usage| usage.heap], 6e6, 60e3),
     Bound::new("the series", &[|usage| usage.series], 500.0, 5.0),

@@ -31,7 +31,7 @@ use super::{
     passwords::Users,
     socket_owner,
 };
-use crate::problem::Problem;
+use crate::{problem::Problem, server_names::ServerNames};
 
 /// The current access rules. A server checks them for each connection and each request.
 pub type CurrentAccess = watch::Receiver<Arc<WebAccess>>;
@@ -48,6 +48,8 @@ pub struct WebAccess {
     pub operators: HashSet<String>,
     /// Whether everybody who can read can also change something.
     pub allows_changes: bool,
+    /// The names of a server that has a web UI; `None`: any name will do.
+    pub names: Option<ServerNames>,
     /// Headers of each answer that does not have them already.
     pub headers: HeaderMap,
 }
@@ -117,6 +119,8 @@ pub struct Client {
     pub address: SocketAddr,
     /// The local address that the client connected to.
     pub server: SocketAddr,
+    /// Whether the server listens only on a loopback address.
+    pub(super) listens_on_loopback: bool,
     /// The access rules at the start of the connection.
     pub access: CurrentAccess,
     /// What the server knows of the connection.
@@ -153,8 +157,12 @@ pub(super) async fn guard(
     let authorization = request.headers().get(header::AUTHORIZATION).cloned();
     let admission = if client.is_outdated() {
         Err(outdated())
+    } else if access.refuses_host(&client, is_change, request.headers()) {
+        Err(unknown_host(request.headers()))
     } else if is_change && is_of_other_site(request.headers(), !access.users.is_empty()) {
-        let detail = "the page of another site cannot change something".to_owned();
+        let detail = "the page of another site cannot make changes; behind a proxy on plain HTTP, \
+                      name operators in --web.config.file"
+            .to_owned();
         Err(Problem(StatusCode::FORBIDDEN, detail).into_response())
     } else {
         let address = client.address.ip();
@@ -184,6 +192,16 @@ fn outdated() -> Response {
     Problem(StatusCode::SERVICE_UNAVAILABLE, detail).into_response()
 }
 
+fn unknown_host(headers: &HeaderMap) -> Response {
+    let host = headers.get(header::HOST).map_or_default(header::HeaderValue::as_bytes);
+    let detail = format!(
+        "{:?} is not a name of this monitor; use its address, or start it with that name in \
+         --web.external-url",
+        String::from_utf8_lossy(host)
+    );
+    Problem(StatusCode::FORBIDDEN, detail).into_response()
+}
+
 /// Returns whether this is a cross-site request, to which a browser adds its user's password automatically. The rule is that of Go's
 /// `CrossOriginProtection`.
 ///
@@ -196,19 +214,25 @@ fn is_of_other_site(headers: &HeaderMap, has_users: bool) -> bool {
     if let Some(site) = get("sec-fetch-site") {
         return !["same-origin", "none"].contains(&site);
     }
+    let is_web_ui = has_users && get("origin") == get("heartprobe-origin");
+    has_other_origin(headers) && !is_web_ui
+}
+
+/// Returns whether a browser's page is not at the `Host` of its request. It then belongs to another
+/// site, or a proxy has replaced that header.
+fn has_other_origin(headers: &HeaderMap) -> bool {
+    let get = |name| Some(headers.get(name)?.to_str().unwrap_or_default());
     get("origin").is_some_and(|origin| {
         let host = origin.split_once("://").map(|(_, host)| host);
-        let is_web_ui = has_users && Some(origin) == get("heartprobe-origin");
-        host != get("host") && !is_web_ui
+        host.is_none() || host != get("host")
     })
 }
 
-/// Returns whether the client is on this machine, and does not say that it relays a request, as
-/// browsers and some proxies do.
+/// Returns whether the client is on this machine, and shows no sign that it relays a request.
 fn is_local(client: &Client, headers: &HeaderMap) -> bool {
-    let asks_for_others = ["forwarded", "x-forwarded-for", "via", "origin"]
-        .iter()
-        .any(|name| headers.contains_key(*name));
+    let is_forwarded =
+        ["forwarded", "x-forwarded-for", "via"].iter().any(|name| headers.contains_key(*name));
+    let asks_for_others = is_forwarded || has_other_origin(headers);
     let address = client.address.ip();
     let is_here = address == client.server.ip() || address.to_canonical().is_loopback();
     is_here && !asks_for_others
@@ -257,6 +281,16 @@ impl WebAccess {
         self.allows_changes || user.is_some_and(|user| self.operators.contains(user))
     }
 
+    /// Returns whether a request may come from a page whose name was rebound to this server. Such a
+    /// page has no password. A server on the network has names that it cannot know, so there this
+    /// stops only the changes of browsers.
+    fn refuses_host(&self, client: &Client, is_change: bool, headers: &HeaderMap) -> bool {
+        let is_change_by_browser = is_change && headers.contains_key(header::ORIGIN);
+        self.users.is_empty()
+            && (client.listens_on_loopback || is_change_by_browser)
+            && self.names.as_ref().is_some_and(|names| !names.has_host_of(headers))
+    }
+
     /// Returns who has sent a request that is allowed, or else the answer that refuses it.
     async fn admit(
         &self,
@@ -267,8 +301,12 @@ impl WebAccess {
     ) -> Result<Requester, Response> {
         if user.is_none() && !self.users.is_empty() {
             let detail = "a valid user name and password are required".to_owned();
-            let basic = [(header::WWW_AUTHENTICATE, "Basic realm=\"heartprobe\"")];
-            return Err((basic, Problem(StatusCode::UNAUTHORIZED, detail)).into_response());
+            // A browser holds back the answer to `Basic` while it asks for a password. The web UI
+            // would take that for a silent monitor, so it gets a scheme that no browser knows.
+            let is_web_ui = headers.contains_key("heartprobe-origin");
+            let scheme = if is_web_ui { "Reload" } else { "Basic" };
+            let challenge = [(header::WWW_AUTHENTICATE, format!("{scheme} realm=\"heartprobe\""))];
+            return Err((challenge, Problem(StatusCode::UNAUTHORIZED, detail)).into_response());
         }
         let Some(user) = user else {
             let anonymous = Requester::Address(client.address.ip().to_canonical());
@@ -313,6 +351,7 @@ mod tests {
         Client {
             address: SocketAddr::new(address.parse().unwrap(), 40_000),
             server: ([10, 0, 0, 1], 9862).into(),
+            listens_on_loopback: false,
             access: watch::channel(Arc::default()).1,
             state: Arc::default(),
         }
@@ -342,6 +381,18 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn renamed_user_has_only_the_new_name() {
+        let hash = bcrypt::hash("sesame", 4).unwrap();
+        for (name, expected) in [("kate", [200, 401]), ("katherine", [401, 200])] {
+            let users = HashMap::from([(name.to_owned(), hash.clone())]).into();
+            let access = WebAccess { users, ..WebAccess::default() };
+            let old = status(&access, Some("kate:sesame"), false).await;
+            let new = status(&access, Some("katherine:sesame"), false).await;
+            assert_eq!([old, new], expected, "{name}");
+        }
+    }
+
+    #[tokio::test]
     async fn only_operators_change_something() {
         let mut access = access();
         assert_eq!(status(&access, Some("ann:sesame"), true).await, 200);
@@ -358,6 +409,23 @@ mod tests {
         assert_eq!(status(&access, None, false).await, 200);
         access.allows_changes = true;
         assert_eq!(status(&access, None, true).await, 200);
+    }
+
+    #[test]
+    fn unknown_name_reads_only_from_the_network_and_its_page_changes_nothing() {
+        let names = Some(ServerNames::new("mon-1", None));
+        let open = WebAccess { names: names.clone(), allows_changes: true, ..WebAccess::default() };
+        let with_users = WebAccess { names, ..access() };
+        let local = Client { listens_on_loopback: true, ..client("127.0.0.1") };
+        let public = client("127.0.0.1");
+        let program = HeaderMap::from_iter([(header::HOST, "other".parse().unwrap())]);
+        let mut page = program.clone();
+        page.insert(header::ORIGIN, "http://other".parse().unwrap());
+        assert!(open.refuses_host(&local, false, &program));
+        assert!(open.refuses_host(&public, true, &page));
+        assert!(!open.refuses_host(&public, false, &page));
+        assert!(!open.refuses_host(&public, true, &program));
+        assert!(!with_users.refuses_host(&local, true, &page));
     }
 
     #[test]
@@ -400,5 +468,10 @@ mod tests {
         assert!(!request("127.0.0.1", Some("Origin")));
         assert!(!request("192.0.2.1", None));
         assert!(!request("127.0.0.1", Some("X-Forwarded-For")));
+        for (origin, expected) in [("http://localhost:1234", true), ("https://hp.example", false)] {
+            let headers = [(header::HOST, "localhost:1234"), (header::ORIGIN, origin)];
+            let headers = headers.map(|(name, value)| (name, HeaderValue::from_static(value)));
+            assert_eq!(is_local(&client("127.0.0.1"), &HeaderMap::from_iter(headers)), expected);
+        }
     }
 }

@@ -1,7 +1,10 @@
 //! The certificates by which a client trusts servers: those of a `ca_file`, or of the system.
 
 use std::{
-    sync::{Arc, OnceLock, PoisonError, RwLock},
+    sync::{
+        Arc, OnceLock, PoisonError, RwLock,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -36,6 +39,8 @@ pub fn reload_system_authorities() {
 /// Trusted certificates.
 #[derive(Debug)]
 pub struct Authorities {
+    /// A number above 0 that no others have.
+    pub id: u64,
     roots: RootCertStore,
     /// The certificate of each root.
     certificates: Vec<CertificateDer<'static>>,
@@ -67,9 +72,10 @@ pub struct NeededCertificate<'a> {
 impl Authorities {
     /// Leaves out the certificates that cannot be parsed.
     pub fn new(mut certificates: Vec<CertificateDer<'static>>) -> Self {
+        static NEXT_ID: AtomicU64 = AtomicU64::new(1);
         let mut roots = RootCertStore::empty();
         certificates.retain(|certificate| roots.add(certificate.clone()).is_ok());
-        Self { roots, certificates }
+        Self { id: NEXT_ID.fetch_add(1, Relaxed), roots, certificates }
     }
 
     /// Returns those of the system. Where there are none, every server is refused with a reason.

@@ -22,6 +22,7 @@ pub mod problem;
 mod proxy;
 pub mod server;
 pub mod server_config;
+pub mod server_names;
 mod socket_owner;
 pub mod tls;
 pub mod x509;

@@ -33,7 +33,7 @@ static CHECKED: Mutex<CheckedPasswords> = Mutex::new(CheckedPasswords {
     suspects: VecDeque::new(),
 });
 
-/// A digest of user, hash and password (SHA-256).
+/// A digest of all that a result depends on (SHA-256).
 type Digest = Vec<u8>;
 
 /// The results of earlier checks.
@@ -81,7 +81,8 @@ impl Users {
         // An unknown user takes as long as a known one.
         let hash = self.0.get(user).or(self.0.values().next())?.clone();
         let is_user = self.0.contains_key(user);
-        let checked = digest(&SHA256, format!("{user}:{hash}{password}").as_bytes());
+        // Users can share a hash, so a result must not outlive the addition or removal of its user.
+        let checked = digest(&SHA256, format!("{is_user}:{user}:{hash}{password}").as_bytes());
         let checked = checked.as_ref().to_vec();
         let known = CheckedPasswords::lock().find(user, &checked);
         let is_right = if let Some(is_right) = known {

@@ -62,6 +62,8 @@ pub async fn serve(
     let mut stop = pin!(stop);
     let router = router.layer(from_fn(guard));
     let most = open_files::limit().map_or(MOST, |files| MOST.min(files.rlim_cur as usize / 4));
+    let listens_on_loopback =
+        listener.local_addr().is_ok_and(|address| address.ip().to_canonical().is_loopback());
     let mut graceful = GracefulShutdown::new();
     let mut connections: Vec<Connection> = Vec::new();
     loop {
@@ -92,7 +94,13 @@ pub async fn serve(
         let router = router.clone();
         let watcher = graceful.watcher();
         let tls = access.borrow().tls.clone();
-        let client = Client { address, server, access: access.clone(), state: state.clone() };
+        let client = Client {
+            address,
+            server,
+            listens_on_loopback,
+            access: access.clone(),
+            state: state.clone(),
+        };
         let task = tokio::spawn(async move {
             let Some(tls) = tls else {
                 return answer(stream, client, router, watcher).await;

@@ -27,7 +27,10 @@ use heartprobe_yaml::{
 };
 use tokio::sync::watch;
 
-use crate::access::{CurrentAccess, WebAccess};
+use crate::{
+    access::{CurrentAccess, WebAccess},
+    server_names::ServerNames,
+};
 
 /// How often the files are checked for changes.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(5);
@@ -49,6 +52,8 @@ struct FollowedConfig {
     file: PathBuf,
     /// Whether the command line lets everybody change something.
     allows_changes: bool,
+    /// The names that the command line gives the server.
+    names: Option<ServerNames>,
     /// The state of each file when it was last read.
     stamps: Vec<(Option<FileStamp>, PathBuf)>,
     /// The error of the last reading.
@@ -60,12 +65,16 @@ struct FollowedConfig {
 ///
 /// # Errors
 /// All errors of the file, one on each line.
-pub fn follow(file: Option<PathBuf>, allows_changes: bool) -> anyhow::Result<CurrentAccess> {
+pub fn follow(
+    file: Option<PathBuf>,
+    allows_changes: bool,
+    names: Option<ServerNames>,
+) -> anyhow::Result<CurrentAccess> {
     let Some(file) = file else {
-        let access = WebAccess { allows_changes, ..WebAccess::default() };
+        let access = WebAccess { allows_changes, names, ..WebAccess::default() };
         return Ok(watch::channel(Arc::new(access)).1);
     };
-    let mut config = FollowedConfig::new(file, allows_changes);
+    let mut config = FollowedConfig { names, ..FollowedConfig::new(file, allows_changes) };
     let (current, access) = watch::channel(Arc::new(config.read()?));
     threads::start(move || {
         while !current.is_closed() {
@@ -88,7 +97,7 @@ pub fn check(file: PathBuf) -> Result<(), Errors> {
 
 impl FollowedConfig {
     fn new(file: PathBuf, allows_changes: bool) -> Self {
-        Self { file, allows_changes, stamps: Vec::new(), error: None }
+        Self { file, allows_changes, names: None, stamps: Vec::new(), error: None }
     }
 
     fn read(&mut self) -> Result<WebAccess, Errors> {
@@ -102,6 +111,7 @@ impl FollowedConfig {
         self.stamps = stamps.collect();
         let mut access = access?;
         access.allows_changes = self.allows_changes;
+        access.names.clone_from(&self.names);
         Ok(access)
     }
 
@@ -147,6 +157,7 @@ fn parse(
         operators: read_operators(&keys.operators, &users),
         users: users.into(),
         allows_changes: false,
+        names: None,
         headers: read_headers(&keys.http_server_config).unwrap_or_default(),
     })
 }

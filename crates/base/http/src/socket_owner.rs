@@ -9,8 +9,9 @@ use std::{
     net::{IpAddr, SocketAddr},
 };
 
-/// An IPv6 socket can reach an IPv4 server, so the address does not tell which table has it.
-const TABLES: [&str; 2] = ["/proc/thread-self/net/tcp", "/proc/thread-self/net/tcp6"];
+/// An IPv6 socket can reach an IPv4 server, so the address does not tell which table has it. The
+/// main thread has opened the server's port. In the demo, other threads are in another namespace.
+const TABLES: [&str; 2] = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
 
 /// A row of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

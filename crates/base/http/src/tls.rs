@@ -10,8 +10,11 @@ use tokio_rustls::rustls::{
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
         verify_server_name,
     },
-    crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature},
-    pki_types::{CertificateDer, ServerName, UnixTime},
+    crypto::{
+        CryptoProvider, WebPkiSupportedAlgorithms, ring::kx_group, verify_tls12_signature,
+        verify_tls13_signature,
+    },
+    pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime},
     server::ParsedCertificate,
     sign::CertifiedKey,
 };
@@ -28,6 +31,13 @@ use crate::{
 /// Signatures that ring cannot verify. They are offered only where nothing is verified.
 const UNVERIFIED_SCHEMES: [SignatureScheme; 2] =
     [SignatureScheme::ECDSA_NISTP521_SHA512, SignatureScheme::RSA_PKCS1_SHA1];
+
+type ChainAlgorithms = &'static [&'static dyn SignatureVerificationAlgorithm];
+
+/// Returns the algorithms whose signatures can be verified.
+pub fn signature_algorithms() -> WebPkiSupportedAlgorithms {
+    cryptography().signature_verification_algorithms
+}
 
 /// How connections by TLS are made. Files have the PEM format.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,7 +61,7 @@ impl TlsOptions {
     /// Returns a configuration for a client that makes no such connection, without reading any file.
     pub(super) fn unused() -> anyhow::Result<ClientConfig> {
         let nobody = Trust::File(Followed::fixed(Authorities::new(Vec::new())));
-        Self::default().config(Verifier::new(nobody, None).into())
+        Self::default().config(Arc::new(Verifier::new(nobody, None)))
     }
 
     /// Reads the authorities.
@@ -61,8 +71,9 @@ impl TlsOptions {
 
     /// Reads the authorities for a probe, which must fail when the server's clients do. Other
     /// connections outlast their root, so that its expiry does not also stop the page about it.
-    pub fn probe_verifier(&self) -> anyhow::Result<Arc<Verifier>> {
-        Ok(Arc::new(Verifier { checks_root: true, ..self.read_verifier()? }))
+    /// The signatures of certificates are verified by `chain_algorithms`.
+    pub fn probe_verifier(&self, chain_algorithms: ChainAlgorithms) -> anyhow::Result<Verifier> {
+        Ok(Verifier { checks_root: true, chain_algorithms, ..self.read_verifier()? })
     }
 
     fn read_verifier(&self) -> anyhow::Result<Verifier> {
@@ -87,7 +98,26 @@ impl TlsOptions {
 
     /// Reads the identity.
     pub fn config(&self, verifier: Arc<Verifier>) -> anyhow::Result<ClientConfig> {
-        let config = ClientConfig::builder_with_provider(cryptography())
+        self.config_with(cryptography(), verifier)
+    }
+
+    /// Reads the identity for a probe. Like a browser, that begins with a key for X25519. rustls
+    /// begins with P-384, which doubles the cost of a handshake, and makes many servers ask again.
+    pub fn probe_config(
+        &self,
+        verifier: Arc<dyn ServerCertVerifier>,
+    ) -> anyhow::Result<ClientConfig> {
+        let mut provider = Arc::unwrap_or_clone(cryptography());
+        provider.kx_groups = vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
+        self.config_with(provider.into(), verifier)
+    }
+
+    fn config_with(
+        &self,
+        provider: Arc<CryptoProvider>,
+        verifier: Arc<dyn ServerCertVerifier>,
+    ) -> anyhow::Result<ClientConfig> {
+        let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?
             .dangerous()
             .with_custom_certificate_verifier(verifier);
@@ -144,16 +174,57 @@ pub struct Verifier {
     checks_root: bool,
     name: Option<ServerName<'static>>,
     algorithms: WebPkiSupportedAlgorithms,
+    chain_algorithms: ChainAlgorithms,
 }
 
 impl Verifier {
     fn new(trust: Trust, name: Option<ServerName<'static>>) -> Self {
-        Self {
-            trust,
-            checks_root: false,
-            name,
-            algorithms: cryptography().signature_verification_algorithms,
+        let algorithms = signature_algorithms();
+        Self { trust, checks_root: false, name, algorithms, chain_algorithms: algorithms.all }
+    }
+
+    /// Returns a number for the authorities that it trusts now. They get a new one whenever they
+    /// are read.
+    pub fn trust_id(&self) -> u64 {
+        self.authorities().map_or(0, |authorities| authorities.id)
+    }
+
+    /// Checks all of a server's certificates but the name.
+    pub fn verify_chain(
+        &self,
+        own: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let Some(authorities) = self.authorities() else {
+            return Ok(());
+        };
+        // rustls would only report a bad encoding or signature.
+        if x509::is_outdated(own) {
+            let reason = OtherError(Arc::new(OutdatedCertificate));
+            return Err(CertificateError::Other(reason).into());
         }
+        ParsedCertificate::try_from(own)?;
+        let chain = self.chain(own, intermediates);
+        if self.checks_root {
+            authorities.verify_with_root(chain, now)
+        } else {
+            authorities.verify(chain, now)
+        }
+    }
+
+    /// Checks that a [verified](Self::verify_chain) certificate is for the configured name, or
+    /// else for `host`.
+    pub fn verify_name(
+        &self,
+        own: &CertificateDer<'_>,
+        host: &ServerName<'_>,
+    ) -> Result<ServerCertVerified, Error> {
+        if !matches!(self.trust, Trust::Anyone) {
+            let name = self.name.as_ref().unwrap_or(host);
+            verify_server_name(&ParsedCertificate::try_from(own)?, name)?;
+        }
+        Ok(ServerCertVerified::assertion())
     }
 
     /// Describes each certificate that an accepted server needs. Without verification, all that
@@ -161,6 +232,7 @@ impl Verifier {
     pub fn describe_needed<T>(
         &self,
         sent: &[CertificateDer<'_>],
+        now: UnixTime,
         describe: impl Fn(NeededCertificate<'_>) -> Option<T>,
     ) -> Vec<T> {
         let all = sent.iter().map(|der| NeededCertificate { der, is_root: false });
@@ -168,7 +240,7 @@ impl Verifier {
         else {
             return all.filter_map(describe).collect();
         };
-        let issuers = authorities.needed_issuers(self.chain(own, intermediates), UnixTime::now());
+        let issuers = authorities.needed_issuers(self.chain(own, intermediates), now);
         let own = NeededCertificate { der: own, is_root: false };
         issuers.into_iter().chain([own]).filter_map(describe).collect()
     }
@@ -187,7 +259,7 @@ impl Verifier {
         own: &'a CertificateDer<'a>,
         intermediates: &'a [CertificateDer<'a>],
     ) -> Chain<'a> {
-        Chain { own, intermediates, algorithms: self.algorithms.all }
+        Chain { own, intermediates, algorithms: self.chain_algorithms }
     }
 }
 
@@ -200,22 +272,8 @@ impl ServerCertVerifier for Verifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if let Some(authorities) = self.authorities() {
-            // rustls would only report a bad encoding or signature.
-            if x509::is_outdated(certificate) {
-                let reason = OtherError(Arc::new(OutdatedCertificate));
-                return Err(CertificateError::Other(reason).into());
-            }
-            let parsed = ParsedCertificate::try_from(certificate)?;
-            let chain = self.chain(certificate, intermediates);
-            if self.checks_root {
-                authorities.verify_with_root(chain, now)?;
-            } else {
-                authorities.verify(chain, now)?;
-            }
-            verify_server_name(&parsed, self.name.as_ref().unwrap_or(host))?;
-        }
-        Ok(ServerCertVerified::assertion())
+        self.verify_chain(certificate, intermediates, now)?;
+        self.verify_name(certificate, host)
     }
 
     fn verify_tls12_signature(

@@ -1,12 +1,18 @@
 //! Notices changes of files (inotify(7)).
 
 use std::{
+    collections::BTreeSet,
+    ffi::{OsStr, OsString},
     io,
-    os::fd::{AsFd, BorrowedFd, OwnedFd},
+    mem::MaybeUninit,
+    os::{
+        fd::{AsFd, BorrowedFd, OwnedFd},
+        unix::ffi::OsStrExt as _,
+    },
     path::Path,
 };
 
-use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
+use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 
 /// Becomes readable when something in a watched folder changes.
 #[derive(Debug)]
@@ -37,10 +43,21 @@ impl FileWatch {
         let _ = inotify::add_watch(&self.0, folder, events);
     }
 
-    /// Discards the pending events.
-    pub fn drain(&self) {
-        let mut events = [0_u8; 4096];
-        while rustix::io::read(&self.0, &mut events).is_ok_and(|length| length > 0) {}
+    /// Takes the pending events. Returns the names that a rename has put in place, and that nothing
+    /// has happened to since.
+    pub fn take_renamed(&self) -> BTreeSet<OsString> {
+        let mut buffer = [MaybeUninit::uninit(); 4096];
+        let mut events = inotify::Reader::new(&self.0, &mut buffer);
+        let mut renamed = BTreeSet::new();
+        while let Ok(event) = events.next() {
+            let name = OsStr::from_bytes(event.file_name().unwrap_or_default().to_bytes());
+            if event.events().contains(ReadFlags::MOVED_TO) {
+                renamed.insert(name.to_owned());
+            } else if !event.events().contains(ReadFlags::ATTRIB) {
+                renamed.remove(name);
+            }
+        }
+        renamed
     }
 }
 

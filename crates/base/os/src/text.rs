@@ -58,12 +58,15 @@ pub fn read(file: &Path, most_bytes: u64) -> io::Result<String> {
 /// The largest file with a secret, bytes.
 pub const MOST_SECRET_BYTES: u64 = 1 << 20;
 
-/// Reads a file with a secret, without its line end.
+/// Reads a file with a secret, without the white space around it, as Prometheus does.
 ///
 /// # Errors
-/// If it cannot be read, is too large, or is not text.
+/// If it cannot be read, is empty or too large, or is not text.
 pub fn read_secret(file: &Path) -> io::Result<String> {
-    Ok(read(file, MOST_SECRET_BYTES)?.trim_end_matches('\n').to_owned())
+    match read(file, MOST_SECRET_BYTES)?.trim() {
+        "" => Err(io::Error::other("the file is empty; write the secret into it")),
+        secret => Ok(secret.to_owned()),
+    }
 }
 
 #[cfg(test)]

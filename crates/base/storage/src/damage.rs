@@ -42,6 +42,11 @@ impl Damage {
             // If the file cannot be marked, the next run warns again.
             let _ = setxattr(&file, REPORTED, &offset.to_le_bytes(), XattrFlags::empty());
         }
+        Self::logged(file, content)
+    }
+
+    /// Works like [`Self::found`], but opens no warning: nothing depends on this file.
+    pub fn logged(file: PathBuf, content: &'static str) -> Self {
         let is_new = lock(&LOGGED).insert(file.clone());
         if is_new {
             tracing::warn!(

@@ -233,15 +233,18 @@ pub fn sync_folder(folder: &Path) -> io::Result<()> {
     }
 }
 
-pub(crate) fn pack(content: &[u8]) -> io::Result<Vec<u8>> {
-    let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
-    packed.write_all(content)?;
-    packed.finish()
+/// Returns `content` as a gzip stream.
+pub fn pack(content: &[u8]) -> io::Result<Vec<u8>> {
+    pack_with(|out| out.write_all(content))
 }
 
 pub(crate) fn pack_json(content: &impl Serialize) -> io::Result<Vec<u8>> {
+    pack_with(|out| write_json(out, content))
+}
+
+fn pack_with(write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<Vec<u8>> {
     let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
-    write_json(&mut packed, content)?;
+    write(&mut packed)?;
     packed.finish()
 }
 

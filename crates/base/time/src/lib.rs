@@ -9,10 +9,15 @@ pub mod time_set;
 
 use std::{
     ops::{Add, Sub},
-    time::Duration,
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use serde::{Deserialize, Serialize};
+
+/// Returns a time in ms since the Unix epoch; 0 for an earlier one.
+pub fn unix_millis(time: SystemTime) -> u64 {
+    time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
+}
 
 /// Returns a duration as the nanoseconds that [`Moment`] counts in. That is enough for 584 years.
 #[inline]

@@ -309,6 +309,14 @@ impl<'a> Field<'a> {
         duration::read_in(self.node?, &self.path, range, self.problems)
     }
 
+    /// Reads text, or a value with the tag `!!binary`.
+    pub fn bytes(&self) -> Option<&'a [u8]> {
+        match self.value()? {
+            Value::Binary(bytes) => Some(bytes),
+            _ => self.text().map(str::as_bytes),
+        }
+    }
+
     /// Reads a file name.
     pub fn file(&self) -> Option<PathBuf> {
         Some(self.folder.join(self.text()?))

@@ -166,7 +166,7 @@ mod tests {
     fn to_json(node: &Node) -> Json {
         match &node.value {
             Value::Null => Json::Null,
-            Value::Unquoted => (-1.5).into(),
+            Value::Unquoted | Value::Binary(_) => (-1.5).into(),
             Value::Text(text) => text.as_str().into(),
             Value::List(items) => items.iter().map(to_json).collect(),
             Value::Map(entries) => {

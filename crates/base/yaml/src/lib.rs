@@ -32,12 +32,13 @@ pub mod variables;
 
 use std::{fmt, ops::Range};
 
+use base64::{Engine as _, prelude::BASE64_STANDARD};
 use heartprobe_os::text;
 use serde::{
     Deserialize, Deserializer,
     de::{Error as _, MapAccess, SeqAccess, Visitor},
 };
-use serde_saphyr::Spanned;
+use serde_saphyr::{Spanned, Tagged};
 
 pub use crate::field::{Field, key_name};
 use crate::problem::{Path, Place, Problems};
@@ -60,6 +61,8 @@ pub enum Value {
     Null,
     /// A scalar.
     Text(String),
+    /// A scalar with the tag `!!binary`, decoded.
+    Binary(Box<[u8]>),
     /// What YAML takes for a number or a boolean; [`parse`] puts the text of the source in its place.
     Unquoted,
     /// A sequence.
@@ -93,6 +96,9 @@ const MAX_VALUES: usize = 4 << 20;
 
 /// The maximum number of keys and values in a list of targets. It allows 28 labels on each target.
 const MAX_LIST_VALUES: usize = 64 << 20;
+
+/// The tag `!!binary`, and the form that Ruby writes.
+const BINARY_TAGS: [&str; 2] = ["tag:yaml.org,2002:binary", "!binary"];
 
 /// Reads a YAML document. A syntax error is the one problem then, since what follows it means nothing.
 pub fn parse(text: &[u8], problems: &Problems) -> Option<Node> {
@@ -172,7 +178,7 @@ fn options(text: &str, most_values: usize) -> serde_saphyr::Options {
         emit_comments: false,
         non_finite_float_policy: serde_saphyr::options::NonFiniteFloatPolicy::PassThrough,
         with_snippet: false,
-        // The files of other programs, which can be imported, have binary values.
+        // `Node` decodes such values itself, because they need not be UTF-8.
         ignore_binary_tag_for_string: true,
     }
 }
@@ -199,7 +205,7 @@ impl Node {
             }
             Value::List(items) => items.iter_mut().for_each(|item| item.fill(text)),
             Value::Map(entries) => entries.iter_mut().for_each(|entry| entry.node.fill(text)),
-            Value::Null | Value::Text(_) => {}
+            Value::Null | Value::Text(_) | Value::Binary(_) => {}
         }
     }
 
@@ -217,6 +223,7 @@ impl Node {
         match self.value {
             Value::Null => "nothing",
             Value::Text(_) => "a single value",
+            Value::Binary(_) => "binary data",
             Value::Unquoted => "a number or a boolean; put it in quotes",
             Value::List(_) => "a list",
             Value::Map(_) => "a mapping",
@@ -226,7 +233,15 @@ impl Node {
 
 impl<'de> Deserialize<'de> for Node {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let Spanned { value, referenced, defined } = Spanned::<Value>::deserialize(deserializer)?;
+        let Spanned { value, referenced, defined } = Spanned::deserialize(deserializer)?;
+        let value = match value {
+            Tagged(Value::Text(text), Some(tag)) if BINARY_TAGS.contains(&&*tag) => {
+                let bytes = BASE64_STANDARD.decode(text.split_whitespace().collect::<String>());
+                let bytes = bytes.map_err(|_| D::Error::custom("!!binary needs Base64"))?;
+                Value::Binary(bytes.into())
+            }
+            Tagged(value, _) => value,
+        };
         let start = defined.span().byte_offset().unwrap_or_default() as usize;
         let len = defined.span().byte_len().unwrap_or_default() as usize;
         Ok(Self { place: place(referenced), value, source: start..start.saturating_add(len) })

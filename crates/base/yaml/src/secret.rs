@@ -33,7 +33,7 @@ pub fn file(
     }
 }
 
-/// Returns the secret in the file that `node` names, without its line end. The file is relative to `folder`.
+/// Returns the secret in the file that `node` names. The file is relative to `folder`.
 pub fn read(
     node: &Node,
     path: &Path<'_>,

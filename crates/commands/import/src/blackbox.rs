@@ -1,18 +1,20 @@
 //! The configuration of blackbox_exporter (<https://github.com/prometheus/blackbox_exporter>).
 
+mod dns;
+mod http;
+mod tcp;
+
 use std::{
     path::{self, Path},
     time::Duration,
 };
 
-use heartprobe_fleet::{BodyPattern, Probe};
-use heartprobe_http::client_config::CREDENTIAL_KEYS;
+use heartprobe_fleet::Probe;
 use heartprobe_values::duration;
 use heartprobe_verdicts::mtu;
 use heartprobe_yaml::{Entry, Field, Node, Value, problem::Problems};
 
 use super::{
-    copy::copied,
     document,
     output::{ImportedGroup, on_one_line},
 };
@@ -21,8 +23,8 @@ use super::{
 pub const USUAL_MODULE: &str = "http_2xx";
 
 /// The probers that have an equivalent.
-const PROBERS: [(&str, Probe); 3] =
-    [("icmp", Probe::Icmp), ("tcp", Probe::Tcp), ("http", Probe::Http)];
+const PROBERS: [(&str, Probe); 4] =
+    [("icmp", Probe::Icmp), ("tcp", Probe::Tcp), ("http", Probe::Http), ("dns", Probe::Dns)];
 
 /// The headers of IPv4 and ICMP, bytes.
 const PING_HEADERS: u16 = 28;
@@ -31,6 +33,7 @@ const PING_HEADERS: u16 = 28;
 #[derive(Debug, Default)]
 pub struct ProbeModule {
     pub name: String,
+    /// It is a dialogue only with `starttls`, for which the parameter `hostname` counts.
     pub probe: Probe,
     pub timeout: Option<Duration>,
     /// The keys of a group that do the same, with their values in YAML.
@@ -60,7 +63,7 @@ fn read_module(field: &Field<'_>) -> Option<ProbeModule> {
     let mut module = ProbeModule { name: field.name().to_owned(), ..ProbeModule::default() };
     let prober = field.key("prober").text().unwrap_or_default();
     let Some((_, probe)) = PROBERS.into_iter().find(|(name, _)| *name == prober) else {
-        module.obstacle = Some(format!("the prober {prober:?}, not icmp, tcp or http"));
+        module.obstacle = Some(format!("the prober {prober:?}, not icmp, tcp, http or dns"));
         return Some(module);
     };
     // For blackbox_exporter, 0 means no timeout.
@@ -72,6 +75,7 @@ fn read_module(field: &Field<'_>) -> Option<ProbeModule> {
     }
     let (probe, word) = match probe {
         Probe::Tcp if switch(&options, "tls") == Some(true) => (Probe::Tls, "tls"),
+        Probe::Tcp if tcp::starts_tls(&options) => (Probe::Dialogue, prober),
         probe => (probe, prober),
     };
     module.probe = probe;
@@ -113,68 +117,72 @@ impl ProbeModule {
                 "A host that loses only packets of {size} bytes gets a warning, and stays up."
             ));
         }
-        let is_http = self.probe == Probe::Http;
-        let mut http = Vec::new();
-        for Entry { key, node, .. } in options.entries() {
-            let written = on_one_line(node);
-            match key.as_str() {
+        let mut own = Vec::new();
+        for entry in options.entries() {
+            match entry.key.as_str() {
                 "preferred_ip_protocol" | "ip_protocol_fallback" => {}
                 "payload_size" | "dont_fragment" if mtu.is_some() => {}
-                "tls" if matches!(self.probe, Probe::Tcp | Probe::Tls) => {}
-                "valid_status_codes" | "follow_redirects" | "no_follow_redirects" if is_http => {}
-                "source_ip_address" => self.settings.push(("source_address", written)),
-                "method" if written == "GET" => {}
-                "method" if written == "HEAD" => {
-                    left_out.note("not imported: method: HEAD: GET is sent".to_owned());
+                "source_ip_address" => {
+                    self.settings.push(("source_address", on_one_line(&entry.node)));
                 }
-                "method" => self.obstacle = Some(format!("method: {written}")),
-                "proxy_url" | "oauth2" => self.obstacle = Some(key.clone()),
-                "headers" if is_http && matches!(node.value, Value::Map(_)) => {
-                    http.push(format!("headers: {written}"));
-                }
-                "fail_if_body_not_matches_regexp"
-                    if is_http && let Value::List(patterns) = &node.value =>
-                {
-                    http.extend(body_matches(patterns, options, &mut left_out));
-                }
-                "tls_config" if self.probe == Probe::Tls => {
-                    self.settings
-                        .push(("tls_config", copied(key, node, options.folder, &mut left_out)));
-                }
-                key if is_http && (key == "tls_config" || CREDENTIAL_KEYS.contains(&key)) => {
-                    if key == "tls_config" {
-                        // `tls_config` applies only to targets that begin with https://.
-                        http.push("scheme: http".to_owned());
-                    }
-                    http.push(format!(
-                        "{key}: {}",
-                        copied(key, node, options.folder, &mut left_out)
-                    ));
-                }
-                _ => left_out.note(format!("not imported: {key}: {written}")),
+                _ => own.push(entry),
             }
         }
-        if is_http {
-            http.extend(self.read_answer(options));
-            self.settings.push(("http", format!("{{{}}}", http.join(", "))));
+        let mut section = Section { options, entries: own, left_out };
+        let settings = match self.probe {
+            Probe::Http => http::convert(&mut section),
+            Probe::Tcp | Probe::Dialogue | Probe::Tls => {
+                tcp::convert(&mut section, self.probe == Probe::Tls)
+            }
+            Probe::Dns => dns::convert(&mut section),
+            _ => {
+                section.entries.clone().into_iter().for_each(|entry| section.skip(entry));
+                Ok(Vec::new())
+            }
+        };
+        match settings {
+            Ok(settings) => self.settings.extend(settings),
+            Err(obstacle) => self.obstacle = Some(obstacle),
         }
-        self.notes = left_out.into_notes();
+        self.notes = section.left_out.into_notes();
     }
+}
 
-    /// Returns the entries of `http` for statuses and redirects. They are always written, because blackbox_exporter has other defaults.
-    fn read_answer(&mut self, options: &Field<'_>) -> Vec<String> {
-        let field = options.key("valid_status_codes");
-        let statuses = field.node().filter(|_| !field.is_empty_list());
-        let written = statuses.map_or_else(|| "[2xx]".to_owned(), on_one_line);
-        let is_status = |status: &Node| matches!(on_one_line(status).parse::<u16>(), Ok(100..=999));
-        if statuses.is_some_and(
-            |node| !matches!(&node.value, Value::List(list) if list.iter().all(is_status)),
-        ) {
-            self.obstacle = Some(format!("valid_status_codes: {written}"));
-        }
-        let follows = switch(options, "no_follow_redirects").map(|stays| !stays);
-        let follows = follows.or(switch(options, "follow_redirects")).unwrap_or(true);
-        vec![format!("valid_status_codes: {written}"), format!("follow_redirects: {follows}")]
+/// The section of a prober, while it is converted.
+struct Section<'a> {
+    options: &'a Field<'a>,
+    /// The entries that only this prober has.
+    entries: Vec<&'a Entry>,
+    left_out: ImportedGroup,
+}
+
+/// The keys of a group with their values in YAML, or else an obstacle.
+type Converted = Result<Vec<(&'static str, String)>, String>;
+
+impl Section<'_> {
+    fn skip(&mut self, Entry { key, node, .. }: &Entry) {
+        self.left_out.note(format!("not imported: {key}: {}", on_one_line(node)));
+    }
+}
+
+/// Returns whether the monitor, which reads it with `read`, accepts a value in YAML.
+fn is_accepted<T>(value: &str, read: fn(&Field<'_>) -> Option<T>) -> bool {
+    let problems = Problems::new(Path::new(""));
+    let node = heartprobe_yaml::parse(value.as_bytes(), &problems);
+    node.and_then(|node| read(&Field::top(&node, Path::new(""), &problems))).is_some()
+        && problems.len() == 0
+}
+
+/// Returns one expression that matches where any of these does.
+fn any_of(patterns: &[Node]) -> Option<String> {
+    let texts = patterns.iter().map(|pattern| match &pattern.value {
+        Value::Text(text) => Some(text.as_str()),
+        _ => None,
+    });
+    match texts.collect::<Option<Vec<_>>>()?[..] {
+        [] => None,
+        [only] => Some(only.to_owned()),
+        ref several => Some(format!("(?:{})", several.join(")|(?:"))),
     }
 }
 
@@ -192,33 +200,6 @@ fn switch(options: &Field<'_>, key: &str) -> Option<bool> {
         "false" | "no" | "n" | "off" => Some(false),
         _ => None,
     }
-}
-
-/// Returns the entry `body_matches` for the first of the patterns that a body must match, and names the others.
-fn body_matches(
-    patterns: &[Node],
-    options: &Field<'_>,
-    left_out: &mut ImportedGroup,
-) -> Option<String> {
-    let mut entry = None;
-    for pattern in patterns {
-        let written = on_one_line(pattern);
-        let why = match &pattern.value {
-            _ if options.key("compression").is_given() => "bodies are not decompressed".to_owned(),
-            _ if entry.is_some() => "body_matches takes one expression".to_owned(),
-            Value::Text(text) if let Err(error) = BodyPattern::new(text) => error.to_string(),
-            Value::Text(_) => {
-                entry = Some(format!("body_matches: {written}"));
-                left_out.note(format!(
-                    "not imported: matches of {written} after the first 128 KiB of a body"
-                ));
-                continue;
-            }
-            _ => "it is no text".to_owned(),
-        };
-        left_out.note(format!("not imported: fail_if_body_not_matches_regexp: {written}: {why}"));
-    }
-    entry
 }
 
 #[cfg(test)]
@@ -296,9 +277,48 @@ mod tests {
     }
 
     #[test]
+    fn bodies_dialogues_and_questions_are_converted() {
+        for (text, expected, notes) in [
+            (
+                "{prober: http, http: {method: POST, body_file: b, fail_if_body_matches_regexp: [a, b]}}",
+                "http: {method: POST, body_file: /etc/prometheus/b, body_not_matches: '(?:a)|(?:b)', \
+                 valid_status_codes: [2xx], follow_redirects: true}",
+                1,
+            ),
+            (
+                r#"{prober: tcp, tcp: {query_response: [{expect: a, labels: [b], send: "c\r"},
+                    {send: !!binary ANI=, starttls: yes}, {starttls: no}], tls_config: {server_name: d}}}"#,
+                r#"query_response: [{expect: a, send: "c\r"}, {send: !!binary 'ANI=', starttls: true}]"#,
+                1,
+            ),
+            (
+                "{prober: dns, dns: {query_name: a, recursion_desired: no,
+                  validate_answer_rrs: {fail_if_none_matches_regexp: [b], fail_if_matches_regexp: [c]}}}",
+                "dns: {query_name: a, recursion_desired: false, answer_matches: b, query_type: ANY}",
+                1,
+            ),
+        ] {
+            let module = module(text);
+            let (key, value) = &module.settings[1];
+            assert_eq!(format!("{key}: {value}"), expected);
+            assert_eq!(module.notes.len(), notes, "{:?}", module.notes);
+        }
+        for text in [
+            "{prober: dns, dns: {query_name: a, query_class: CH}}",
+            "{prober: dns, dns: {query_name: a, dns_over_tls: true}}",
+            "{prober: dns, dns: {query_type: A}}",
+            "{prober: tcp, tcp: {query_response: [{send: sesame, expect: '('}]}}",
+            "{prober: tcp, tcp: {tls: true, query_response: [{send: sesame, starttls: true}]}}",
+        ] {
+            assert!(!module(text).obstacle.unwrap().contains("sesame"), "{text}");
+        }
+    }
+
+    #[test]
     fn modules_whose_healthy_targets_would_fail_are_left_out() {
         for (options, is_left_out) in [
-            ("method: POST", true),
+            ("method: POST", false),
+            ("method: CONNECT", true),
             ("valid_status_codes: [200, ok]", true),
             ("proxy_url: 'http://a'", true),
             ("valid_status_codes: [200, 401]", false),

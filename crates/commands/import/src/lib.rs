@@ -63,7 +63,8 @@ pub struct ImportArgs {
     #[arg(long, value_name = "COLUMN")]
     address_column: Option<String>,
 
-    /// The encoding of files without a byte order mark, such as windows-1252 for Excel's plain CSV
+    /// The encoding of all files without a byte order mark, such as windows-1252 for Excel's plain
+    /// CSV
     #[arg(long, value_name = "LABEL", default_value = "utf-8", value_parser = encoding::parse)]
     encoding: &'static Encoding,
 }

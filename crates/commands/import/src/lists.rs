@@ -48,7 +48,9 @@ impl ListFilter<'_> {
             rule.others.push(format!("regex: {}, action: keep", quoted(&modules.join("|"))));
             rule
         });
-        let has_hosts = self.has_probe(Probe::Http) || self.has_probe(Probe::Tls);
+        let has_hosts = [Probe::Http, Probe::Tls, Probe::Dialogue]
+            .into_iter()
+            .any(|probe| self.has_probe(probe));
         by_module.into_iter().chain(has_hosts.then(|| WrittenRule::copy(&[HOSTNAME], "__host__")))
     }
 }

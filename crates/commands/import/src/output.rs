@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, fmt, net::IpAddr, time::Duration};
 
+use base64::{Engine as _, prelude::BASE64_STANDARD};
 use foldhash::{HashMap, HashSet};
 use heartprobe_config::labels::unreserved;
 use heartprobe_fleet::{
@@ -275,7 +276,7 @@ impl ImportedGroup {
             {
                 Err(format!("{host:?} is not a host name"))
             }
-            _ if self.is_verbatim => Ok(address.to_owned()),
+            _ if self.is_verbatim || self.probe == Probe::Dns => Ok(address.to_owned()),
             _ if self.probe.is_connection() => {
                 Ok(parsed.port.map(|_| address.to_owned()).ok_or("it has no port")?)
             }
@@ -431,6 +432,7 @@ pub fn on_one_line(node: &Node) -> String {
     match &node.value {
         Value::Null | Value::Unquoted => "null".to_owned(),
         Value::Text(text) => quoted(text),
+        Value::Binary(bytes) => format!("!!binary '{}'", BASE64_STANDARD.encode(bytes)),
         Value::List(items) => {
             let items: Vec<_> = items.iter().map(on_one_line).collect();
             format!("[{}]", items.join(", "))

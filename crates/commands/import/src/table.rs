@@ -49,36 +49,43 @@ pub struct OpenQuote(u64);
 
 /// Returns the rows, and the first open quote. That is an error only if the delimiter is right.
 pub fn split(text: &str, delimiter: u8) -> (Vec<Row>, Option<OpenQuote>) {
-    let mut reader = csv::ReaderBuilder::new()
+    let mut all = Vec::new();
+    let mut first_quote = None;
+    for (row, open_quote) in rows(text, delimiter) {
+        all.push(row);
+        first_quote = first_quote.or(open_quote);
+    }
+    (all, first_quote)
+}
+
+/// Works like [`split`], one row at a time: all rows take ten times the memory of their text.
+pub fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = (Row, Option<OpenQuote>)> {
+    let reader = csv::ReaderBuilder::new()
         .delimiter(delimiter)
         .has_headers(false)
         .flexible(true)
         .from_reader(text.as_bytes().chain(LAST_LINE.as_bytes()));
-    let mut rows = Vec::<Row>::new();
-    let mut open_quote = None;
+    let mut last_width = 0;
     // A flexible reader of valid UTF-8 in memory cannot fail.
-    for record in reader.records().flatten() {
+    reader.into_records().flatten().filter_map(move |record| {
         // The position is before the empty lines that precede the record.
         let line = record.position().map_or(0, |position| {
             let rest = text.get(position.byte() as usize..).unwrap_or_default().bytes();
             position.line() + rest.take_while(|&byte| byte == b'\n').count() as u64
         });
-        let width = rows.last().map_or(0, |row| row.cells.len()).max(record.len());
+        let width = last_width.max(record.len());
         let is_row = |line: &str| width > 1 && line.split(char::from(delimiter)).count() >= width;
         let has_rows = |cell: &str| match cell.strip_suffix(LAST_LINE) {
             Some(unclosed) => unclosed.trim_end().contains('\n'),
             None => cell.lines().skip(1).any(is_row),
         };
-        if record.iter().any(has_rows) {
-            open_quote.get_or_insert(OpenQuote(line));
-        }
+        let open_quote = record.iter().any(has_rows).then_some(OpenQuote(line));
         let cells = record.iter().map(tidy).collect();
         let row = Row { line, cells };
-        if row.filled().next().is_some() {
-            rows.push(row);
-        }
-    }
-    (rows, open_quote)
+        row.filled().next()?;
+        last_width = row.cells.len();
+        Some((row, open_quote))
+    })
 }
 
 fn tidy(cell: &str) -> String {

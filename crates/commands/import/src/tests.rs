@@ -62,7 +62,11 @@ impl Imported {
 
 fn probed(config: &Config, target: &ConfiguredTarget) -> Probed {
     let class = &config.classes[target.class.get()];
-    let mut headers = class.http.iter().flat_map(|http| http.headers.iter());
+    let mut headers = class
+        .query
+        .iter()
+        .filter_map(heartprobe_fleet::Query::http)
+        .flat_map(|http| http.headers.iter());
     let virtual_host = headers.find(|(name, _)| name == "Host");
     Probed {
         host: match &target.host {
@@ -82,9 +86,10 @@ fn address(number: usize) -> String {
 const MODULES: &str = "modules:
   icmp: {prober: icmp}
   http_2xx: {prober: http, timeout: 3s}
-  head: {prober: http, http: {method: HEAD}}
+  head: {prober: http, http: {method: HEAD, fail_if_ssl: true}}
   login: {prober: http, http: {valid_status_codes: [401]}}
-  post: {prober: http, http: {method: POST}}
+  proxied: {prober: http, http: {proxy_url: 'http://a'}}
+  smtp: {prober: tcp, tcp: {query_response: [{starttls: true}]}}
   dns: {prober: dns}";
 
 /// Returns a job of blackbox_exporter with these further keys.
@@ -165,9 +170,19 @@ fn comments_name_what_is_lost_and_repeat_no_secret() {
     );
     let imported = import_blackbox(&job, "[]");
     assert!(!imported.text.contains("sesame"), "{}", imported.text);
-    for lost in ["192.0.2.1/", "192.0.2.2/", "method: HEAD", "oauth2"] {
+    for lost in ["192.0.2.1/", "192.0.2.2/", "fail_if_ssl", "oauth2"] {
         assert!(imported.names(lost), "{lost}\n{}", imported.text);
     }
+}
+
+#[test]
+fn hostname_is_the_name_for_starttls() {
+    let job = blackbox_job(
+        "params: {module: [smtp], hostname: [mail.test]}
+    static_configs: [{targets: ['192.0.2.1:25']}]",
+    );
+    let imported = import_blackbox(&job, "[]");
+    assert!(imported.text.contains("host: mail.test"), "{}", imported.text);
 }
 
 #[test]
@@ -210,7 +225,7 @@ proptest! {
         params in select(&["", "module: [icmp]", "module: [login]", "module: [http_2xx], hostname: [www.test]"][..]),
         targets in prop::collection::vec((
             0..4_usize,
-            select(&["", "icmp", "http_2xx", "head", "login", "post", "dns", "missing"][..]),
+            select(&["", "icmp", "http_2xx", "head", "login", "proxied", "dns", "missing"][..]),
             select(&["", "shop.test", "my-blog.test"][..]),
             any::<bool>(),
         ), 1..8),

@@ -7,3 +7,4 @@ pub mod health_status;
 pub mod notes;
 pub mod receipts;
 mod shared_answers;
+pub mod window_rules;

@@ -8,6 +8,7 @@ mod drains;
 pub mod effects;
 mod episode;
 pub mod log;
+mod notifications;
 pub mod record;
 #[cfg(test)]
 mod tests;
@@ -21,6 +22,7 @@ use heartprobe_fleet::{Fleet, TargetId};
 use heartprobe_incidents::Incident;
 use heartprobe_live::{
     action_reports::{ActionEffect, HostAction, IncidentAction, LogPosition, TriedActions},
+    delivery::Notification,
     extension::Extension,
     incidents::IncidentBoard,
     snapshot::Live,
@@ -58,6 +60,10 @@ struct ActionHooks(Arc<ActionBoard>);
 impl Extension for ActionHooks {
     fn tried(&self, incident: &Incident, all: &IncidentBoard) -> Option<TriedActions> {
         Some(self.0.tried(incident, &all.current(), MAX_EXACT)?.tried)
+    }
+
+    fn notifications(&self, incident: &Incident) -> Vec<Notification> {
+        self.0.notifications(incident)
     }
 
     fn alert_note(&self, incident: &Incident, all: &IncidentBoard) -> Option<String> {

@@ -1,6 +1,7 @@
 //! The list of actions: rules that say when to act, on whom, and how.
 
 pub mod check;
+mod fit;
 mod kinds;
 mod rule_keys;
 mod trigger;
@@ -10,7 +11,7 @@ use std::{collections::HashMap, fmt, ops::RangeInclusive, sync::Arc, time::Durat
 
 use heartprobe_config::{
     labels::read_labels,
-    section::{Section, SectionSettings},
+    section::{ConfiguredFleet, FeatureSettings, Section, SectionSettings},
     selectors::{read_groups, read_texts},
 };
 use heartprobe_fleet::{Fleet, Group};
@@ -39,6 +40,17 @@ pub struct ActionSettings {
 }
 
 impl SectionSettings for ActionSettings {
+    fn check(&self, configured: &ConfiguredFleet<'_>, file: &Field<'_>) {
+        let actions = TopKeys::of(file).actions;
+        for (rule, field) in self.rules.iter().zip(actions.items()) {
+            fit::check(rule, configured, &field);
+        }
+    }
+
+    fn warnings(&self, fleet: &Fleet, all: &FeatureSettings) -> Vec<String> {
+        self.rules.iter().flat_map(|rule| fit::warnings(rule, fleet, all)).collect()
+    }
+
     fn describe(&self, fleet: &Fleet, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(watchdog) = &self.watchdog {
             writeln!(f, "watchdog: {} gets a request every minute", watchdog.server())?;
@@ -72,7 +84,7 @@ fn read_rule(
     let name = read_name(&keys.name, names);
     let scope = Scope {
         groups: read_groups(&keys.groups, groups),
-        targets: read_texts(&keys.targets),
+        targets: read_texts(&keys.targets).into_iter().collect(),
         services: read_texts(&keys.services),
         labels: read_labels(&keys.labels, &[]),
     };
@@ -89,8 +101,10 @@ fn read_rule(
     let dry_run = keys.dry_run.switch().unwrap_or(false);
     let sends_output = keys.output.switch().unwrap_or(false);
     let action = kinds::read(field)?;
+    let trigger = trigger::read(field, &keys, &action);
+    kinds::try_template(field, &action, &trigger);
     Some(ActionRule {
-        trigger: trigger::read(field, &keys, &action),
+        trigger,
         name: name?,
         scope,
         states,

@@ -10,9 +10,6 @@ pub enum ActionError {
     /// A template uses an unknown value, misuses a value, or takes too many steps.
     #[error("cannot fill in the template: {0}")]
     Template(minijinja::Error),
-    /// The template of a file without `values` failed, most likely for lack of them.
-    #[error("{0}; if it needs the port of your service, write values: {{port: 8080}} under file")]
-    MissingValues(Box<Self>),
     /// The file cannot be written.
     #[error("cannot write it: {0}")]
     Write(io::Error),

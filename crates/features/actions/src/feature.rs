@@ -21,7 +21,7 @@ use tokio::runtime::Handle;
 
 use crate::{
     ActionRules,
-    api::{control, health, notes::ActionNotes, receipts::Receipts},
+    api::{control, health, notes::ActionNotes, receipts::Receipts, window_rules::WindowRules},
     config::{self, ActionSettings},
     director::{ActionOptions, Director, runner::AbortOnDrop, watchdog::Watchdog},
     orders::{shared_orders::SharedOrders, storage},
@@ -39,6 +39,7 @@ pub struct Actions {
     metrics: Option<Arc<MonitorMetrics>>,
     faults: Arc<Faults>,
     receipts: Option<Arc<Receipts>>,
+    window_rules: Arc<WindowRules>,
     watchdog: Option<(Watchdog, AbortOnDrop)>,
 }
 
@@ -65,6 +66,7 @@ impl Feature for Actions {
                 Arc::new(Receipts::new(live.extensions.board(), live.maintenance.clone()));
             live.extensions.add(receipts.clone());
             live.extensions.add(live.extensions.board::<ActionNotes>());
+            live.extensions.add(self.window_rules.clone());
             self.receipts = Some(receipts);
             let options = ActionOptions { live, metrics, leadership, folder };
             let runtime = Handle::current();
@@ -83,6 +85,7 @@ impl Feature for Actions {
         };
         let settings = config.settings.get::<ActionSettings>();
         director.send(settings.rules.clone());
+        self.window_rules.set(&settings.rules);
         if let Some(receipts) = &self.receipts {
             receipts.set_rules(settings.rules.clone());
         }

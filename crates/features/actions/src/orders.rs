@@ -1,10 +1,17 @@
 //! What is to be done for each target: retried until it succeeds or is refused, and in order for
 //! each target. The page for an open incident is retried even after a refusal. Pure.
+//!
+//! The first success at a receiver makes all its waiting messages due. New incidents go first, the
+//! most severe and largest of them before the others.
+//!
+//! If a reload changes `repeat`, the new value applies from the next run of an action. So an action
+//! that began without `repeat` is not repeated until the monitor restarts.
 
 mod continued;
 pub mod delivery;
 pub mod event;
 pub mod pace;
+pub mod sample;
 mod scheduled;
 pub mod shared_orders;
 pub mod storage;

@@ -302,7 +302,6 @@ fn nothing_is_done_again_to_a_host_that_answers_or_is_in_maintenance() {
         plan: None,
         list: None,
         author: None,
-        outage: None,
     };
     // What has succeeded is repeated, what has failed is tried again.
     for succeeded in [true, false] {

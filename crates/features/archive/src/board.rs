@@ -145,6 +145,7 @@ fn finding((cluster, since): SilentCluster) -> Finding {
         severity: IncidentKind::Cluster.default_severity(),
         labels: [].into(),
         targets: Vec::new(),
+        reasons: None,
         is_explained: false,
         facts: IncidentFacts::with_time(time),
     }

@@ -18,9 +18,6 @@ const RETENTIONS: RangeInclusive<Duration> =
 const SILENT_AFTER: Duration = Duration::from_mins(2);
 const SILENCES: RangeInclusive<Duration> = Duration::from_secs(6)..=Duration::from_hours(24);
 
-pub(crate) const NO_PASSWORD: &str =
-    "the file is empty; write the password of the database's user into it";
-
 /// The archive of a configuration; `None`: there is none.
 #[derive(Debug, Default)]
 pub(crate) struct ArchiveSection(pub Option<Arc<ArchiveSettings>>);
@@ -96,9 +93,6 @@ fn read(field: &Field<'_>) -> Option<ArchiveSettings> {
         keys.tls_config.report(format!("{error:#}"));
     }
     let password = keys.password_file.secret();
-    if password.as_ref().is_some_and(|text| text.trim().is_empty()) {
-        keys.password_file.report(NO_PASSWORD);
-    }
     Some(ArchiveSettings {
         password_file: password.and_then(|_| keys.password_file.file()),
         retention: keys.retention.duration(&RETENTIONS).unwrap_or(RETENTION),
@@ -156,7 +150,7 @@ mod tests {
             ("url: 'postgres://hp@db?sslmode=prefer'", "sslmode is not supported"),
             ("url: 'postgres://hp@db?sslmode=disable', tls_config: {}", "contradicts"),
             ("password_file: sesame", "archive.password_file: there is no such file"),
-            ("password_file: /dev/null", "archive.password_file: the file is empty"),
+            ("password_file: /dev/null", "password_file: cannot read /dev/null: the file is empty"),
             ("tls_config: {ca_file: none.pem}", "archive.tls_config: "),
             ("retention: 1h", "archive.retention: 1h is out of range"),
         ] {

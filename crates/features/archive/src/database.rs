@@ -11,12 +11,7 @@ use tokio_postgres::{
     types::{ToSql, Type},
 };
 
-use crate::{
-    config::{ArchiveSettings, NO_PASSWORD},
-    error::ArchiveError,
-    servers::Servers,
-    tls::Tls,
-};
+use crate::{config::ArchiveSettings, error::ArchiveError, servers::Servers, tls::Tls};
 
 const OLDEST_SERVER: u32 = 15;
 
@@ -47,7 +42,6 @@ fn read_credentials(settings: &ArchiveSettings) -> anyhow::Result<(Servers, Tls)
     let mut servers = settings.servers.clone();
     if let Some(file) = &settings.password_file {
         let password = read_secret(file).with_context(|| file.display().to_string())?;
-        anyhow::ensure!(!password.trim().is_empty(), "{}: {NO_PASSWORD}", file.display());
         servers.options.password(password);
     }
     let tls = settings.has_tls().then(|| settings.tls.config(settings.tls.verifier()?));

@@ -96,12 +96,12 @@ pub(crate) async fn look(
 fn count(live: &Live) -> HostCounts {
     let mut hosts = HostCounts::default();
     for (_, group) in summarize(&live.overview(), None) {
-        let of = |state| group.without_maintenance(state)[0];
+        let of = |state| group.unexcused(state)[0];
         hosts.up += of(State::Up) + of(State::Overloaded);
         hosts.critical += of(State::Critical);
         hosts.down += of(State::Dead) + of(State::Zombie) + group.behind;
         hosts.unknown += of(State::Pending) + of(State::Unknown).saturating_sub(group.behind);
-        hosts.maintenance += group.maintenance.values().sum::<u64>();
+        hosts.maintenance += group.maintenance.values().chain(group.silenced.values()).sum::<u64>();
     }
     hosts
 }

@@ -54,7 +54,7 @@ pub struct HostCounts {
     pub down: u64,
     /// Pending, or otherwise without a verdict.
     pub unknown: u64,
-    /// In maintenance, whatever the state.
+    /// In maintenance or silenced, whatever the state.
     pub maintenance: u64,
 }
 

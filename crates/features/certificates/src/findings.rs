@@ -76,6 +76,7 @@ fn finding(
         since: time,
         severity: limits.max().map_or(severity, |limit| limit.min(severity)),
         labels: shared_labels(fleet, &named),
+        reasons: None,
         is_explained: !served.is_confirmed
             || Duration::from_secs(certificate.expiry) + LONG_EXPIRED < Duration::from_millis(time)
             || targets.iter().all(|&target| view.condition(target) == HostCondition::Maintenance),

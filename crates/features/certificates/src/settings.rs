@@ -84,8 +84,8 @@ impl CertificateSettings {
 
 impl SectionSettings for CertificateSettings {
     fn describe(&self, fleet: &Fleet, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut queries = fleet.classes.iter().filter_map(|class| class.http.as_ref());
-        if !queries.any(heartprobe_fleet::HttpQuery::may_use_tls) {
+        let mut queries = fleet.classes.iter().filter_map(|class| class.query.as_ref());
+        if !queries.any(heartprobe_fleet::Query::may_use_tls) {
             return Ok(());
         }
         let [warning, critical] =

@@ -5,8 +5,7 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use heartprobe_cluster::topic::{Announcer, Topic, TopicMessage, carry};
-use heartprobe_live::maintenance::Maintenance;
+use heartprobe_cluster::topic::{Announcer, Topic, TopicMessage, encode_fields};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::connection::Certificate;
 use serde::{Deserialize, Serialize};
@@ -40,7 +39,7 @@ struct CertificateAnnouncer<'a> {
 }
 
 impl Announcer for CertificateAnnouncer<'_> {
-    fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+    fn news(&mut self) -> Vec<Vec<u8>> {
         let mut changes = Vec::from_iter(self.told.is_none().then_some(Change::Reset));
         let own = self.board.own.load_full();
         let told = self.told.get_or_insert_default();
@@ -51,7 +50,7 @@ impl Announcer for CertificateAnnouncer<'_> {
             }
             changes.extend(next);
         }
-        let message = |certificates| carry(maintenance, &CertificateMessage { certificates });
+        let message = |certificates| encode_fields(&CertificateMessage { certificates });
         changes.into_iter().map(message).collect()
     }
 }
@@ -79,7 +78,7 @@ impl Topic for CertificateBoard {
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
-        if let Some(CertificateMessage { certificates }) = message.carried() {
+        if let Some(CertificateMessage { certificates }) = message.fields() {
             let mut peers = self.peers();
             let sightings = Arc::make_mut(&mut peers.entry(message.from).or_default().sightings);
             match certificates {
@@ -119,7 +118,7 @@ mod tests {
         let converge = |announcer: &mut dyn Announcer, keys: Range<u64>, kinds: u64| {
             let sighting = |key| (u64::MAX - key, (key != 7).then(|| certificate(key % kinds)));
             own.own.store(Arc::new(keys.map(sighting).collect()));
-            let rounds = std::iter::repeat_with(|| announcer.news(&Maintenance::default()));
+            let rounds = std::iter::repeat_with(|| announcer.news());
             for bytes in rounds.take_while(|news| !news.is_empty()).flatten() {
                 assert!(bytes.len() <= Ballot::MOST_BYTES);
                 other.hear(&TopicMessage::parse(1, &bytes).unwrap()).unwrap();

@@ -141,9 +141,9 @@ impl Watcher {
 
 /// Returns the chains that the targets of a class can have.
 fn owners(class: &Class) -> &'static [ChainOwner] {
-    match class.http.as_ref().filter(|_| class.pinged) {
-        Some(query) if query.redirects.is_some() => &ChainOwner::ALL,
-        Some(query) if query.tls.is_some() => &[ChainOwner::Site],
+    match class.query.as_ref().filter(|_| class.pinged) {
+        Some(query) if query.follows_redirects() => &ChainOwner::ALL,
+        Some(query) if query.uses_tls() => &[ChainOwner::Site],
         _ => &[],
     }
 }

@@ -17,9 +17,10 @@ use heartprobe_time::calendar::zone_name;
 use heartprobe_web::{
     WebState,
     api::{
-        answer,
+        Problem, answer,
         parameters::{PageSize, Position},
         searching,
+        selection::TextMatcher,
     },
 };
 use serde::{Deserialize, Serialize};
@@ -112,6 +113,10 @@ pub struct JobRun {
 struct JobQuery {
     /// Only those with this name or id.
     name: Option<String>,
+    /// Only those whose id contains this.
+    text: Option<String>,
+    /// Only those on this target, or `GROUP/TARGET`.
+    target: Option<String>,
     /// At most this many.
     #[serde(default)]
     limit: PageSize,
@@ -176,16 +181,23 @@ async fn list_jobs(
     Shared(shared): Shared<Arc<WebState>>,
     Extension(board): Extension<Arc<JobBoard>>,
     Query(query): Query<JobQuery>,
-) -> Response {
+) -> Result<Response, Problem> {
+    let text = query.text.as_deref().map(TextMatcher::new).transpose()?;
+    let live = &shared.web.exporter.live;
+    let fleet = live.whole_fleet();
+    let hosts = query.target.as_deref().map(|name| fleet.named(name));
     let mut jobs = board.readings(clock::unix_millis());
     jobs.retain(|JobReading { job, .. }| {
         query.name.as_ref().is_none_or(|name| *name == job.name || *name == job.id())
+            && text.as_ref().is_none_or(|text| text.is_in(&job.id()))
+            && hosts
+                .as_ref()
+                .is_none_or(|hosts| job.targets(&fleet).iter().any(|host| hosts.contains(host)))
     });
     sort_by_rank(&mut jobs, |reading| reading.status.fault.is_none().into());
     let first = query.after.0 as usize;
     let PageSize(limit) = query.limit;
-    let live = &shared.web.exporter.live;
-    let windows = JobWindows::new(&live.maintenance, &live.whole_fleet());
+    let windows = JobWindows::new(&live.maintenance, &fleet);
     let report = |reading: JobReading| {
         let window = windows.of(&reading.job).into_iter().max_by_key(|window| window.until);
         JobReport {
@@ -194,8 +206,8 @@ async fn list_jobs(
             ..reading.into()
         }
     };
-    answer(&JobPage {
+    Ok(answer(&JobPage {
         next: (jobs.len() > first + limit).then(|| (first + limit).to_string()),
         jobs: jobs.into_iter().skip(first).take(limit).map(report).collect(),
-    })
+    }))
 }

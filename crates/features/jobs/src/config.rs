@@ -12,7 +12,7 @@ use heartprobe_config::{
     calendar::{read_cron, read_line, read_time_zone, require},
     incidents::severity_words,
     labels::read_labels,
-    section::{Section, SectionSettings},
+    section::{FeatureSettings, Section, SectionSettings},
 };
 use heartprobe_fleet::{Fleet, TargetSearch, matchers::LabelMatchers};
 use heartprobe_incident_types::Severity;
@@ -164,12 +164,6 @@ impl JobSettings {
                 )?;
             }
         }
-        let mut search = TargetSearch::new(fleet);
-        for (selector, job) in &self.selected {
-            if search.find(selector).is_empty() {
-                writeln!(f, "warning: job {}: no target matches {selector}", job.name)?;
-            }
-        }
         let (jobs, excess) = self.jobs_and_excess(fleet);
         if let Some(warning) = crate::job::namesake_warning(&jobs, fleet) {
             writeln!(f, "warning: {warning}")?;
@@ -184,6 +178,27 @@ impl JobSettings {
 impl SectionSettings for JobSettings {
     fn expects_beats(&self) -> bool {
         !self.is_empty()
+    }
+
+    fn incident_labels(&self) -> Vec<(&str, &str)> {
+        let selected = self.selected.iter().map(|(_, job)| job);
+        let mut labels = Vec::new();
+        for job in self.jobs.iter().map(|job| &**job).chain(selected) {
+            labels.push((NAME_LABEL, &*job.name));
+            labels.extend(job.labels.iter().map(|(name, value)| (&**name, &**value)));
+        }
+        labels
+    }
+
+    fn warnings(&self, fleet: &Fleet, _: &FeatureSettings) -> Vec<String> {
+        let mut warnings = Vec::new();
+        let mut search = TargetSearch::new(fleet);
+        for (selector, job) in &self.selected {
+            if search.find(selector).is_empty() {
+                warnings.push(format!("job {}: no target matches {selector}", job.name));
+            }
+        }
+        warnings
     }
 
     fn describe(&self, fleet: &Fleet, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -273,7 +288,7 @@ fn read_hosts(keys: &JobKeys<'_>) -> Option<LabelMatchers> {
 }
 
 fn read_secret(field: &Field<'_>) -> Option<String> {
-    let secret = field.secret()?.trim().to_owned();
+    let secret = field.secret()?;
     if secret.len() < MIN_SECRET {
         field.report(format!(
             "the secret has fewer than {MIN_SECRET} characters; create one with: heartprobe keygen --out FILE"

@@ -62,7 +62,7 @@ impl BeatFlags {
             return Ok(None);
         };
         // A token is the permission for its POST requests.
-        let access = server_config::follow(self.beats_config, true)?;
+        let access = server_config::follow(self.beats_config, true, None)?;
         let listener = bind(address)
             .await
             .map_err(|error| anyhow::anyhow!(error.to_string().replace("--web.", "--beats.")))?;

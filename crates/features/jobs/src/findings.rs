@@ -38,7 +38,8 @@ pub(super) fn failing(board: &JobBoard, view: &dyn FleetView, time: u64) -> Vec<
             severity: job.severity,
             labels: job.all_labels(fleet, target),
             targets: Vec::new(),
-            facts: IncidentFacts::default(),
+            facts: IncidentFacts { time: fault.time.clone(), ..IncidentFacts::default() },
+            reasons: None,
             is_explained: reading.record.is_in_maintenance(time)
                 || reading.record.awaits_output(time)
                 || hosts.into_iter().any(explains),

@@ -1,16 +1,12 @@
 //! Decides which jobs a maintenance window covers: those of its hosts, and those that it selects by `job_name`.
 
-use std::{
-    borrow::Cow,
-    ops::Range,
-    sync::Arc,
-    time::{SystemTime, UNIX_EPOCH},
-};
+use std::{borrow::Cow, ops::Range, sync::Arc};
 
 use heartprobe_fleet::{Fleet, matchers::LabelMatchers, selector};
 use heartprobe_live::maintenance::{
     Maintenance, MaintenanceWindow, TargetsInMaintenance, window_of_host,
 };
+use heartprobe_time::unix_millis;
 
 use crate::{
     board::JobBoard,
@@ -90,13 +86,8 @@ pub(crate) fn apply(board: &JobBoard, maintenance: &Maintenance, fleet: &Arc<Fle
         let periods = windows
             .of(job)
             .into_iter()
-            .map(|window| millis(window.since).min(now)..millis(window.until));
+            .map(|window| unix_millis(window.since).min(now)..unix_millis(window.until));
         periods.reduce(|one: Range<u64>, other| one.start.min(other.start)..one.end.max(other.end))
     };
     board.set_maintenance(&period_of, now);
-}
-
-fn millis(time: SystemTime) -> u64 {
-    let since_epoch = time.duration_since(UNIX_EPOCH);
-    since_epoch.unwrap_or_default().as_millis() as u64
 }

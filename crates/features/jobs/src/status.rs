@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use heartprobe_agent::beats::job::Outcome;
+use heartprobe_incident_types::WrittenTime;
 use heartprobe_time::calendar;
 use heartprobe_values::duration::rounded;
 use serde::{Deserialize, Serialize};
@@ -62,6 +63,8 @@ pub struct JobFault {
     pub since: u64,
     /// The rest of a sentence about the job, such as `failed with status 3`.
     pub text: String,
+    /// The time that the text names.
+    pub time: Option<WrittenTime>,
 }
 
 /// A job at one moment.
@@ -126,13 +129,13 @@ impl JobStatus {
                     record.usual_duration().map(|usual| format!(", usually {}", rounded(usual)));
                 let text =
                     format!("has run for {}{}", rounded(now - started), usual.unwrap_or_default());
-                (JobState::Overrun, Some(JobFault { since: started + max_duration, text }))
+                (
+                    JobState::Overrun,
+                    Some(JobFault { since: started + max_duration, text, time: None }),
+                )
             }
             Some(_) => (JobState::Running, failure),
-            None if now >= deadline => (
-                JobState::Missed,
-                Some(JobFault { since: due, text: missed(schedule, last, due, now) }),
-            ),
+            None if now >= deadline => (JobState::Missed, Some(missed(schedule, last, due, now))),
             None if !started.is_empty() => (JobState::Running, failure),
             None if failure.is_some() => (JobState::Failed, failure),
             None if record.last_success.is_none() => (JobState::Pending, None),
@@ -175,20 +178,18 @@ fn failure(schedule: &JobSchedule, record: &JobRecord) -> Option<JobFault> {
         least if 1 + failures.count() < least => return None,
         least => format!("{text}; at least {least} runs in a row have failed"),
     };
-    Some(JobFault { since, text })
+    Some(JobFault { since, text, time: None })
 }
 
-fn missed(schedule: &JobSchedule, last: Option<&Run>, due: u64, now: u64) -> String {
-    let format = if now - due < SAME_DAY.as_millis() as u64 {
-        "at %H:%M %Z"
-    } else {
-        "on %Y-%m-%d at %H:%M %Z"
-    };
+fn missed(schedule: &JobSchedule, last: Option<&Run>, due: u64, now: u64) -> JobFault {
+    let has_date = now - due >= SAME_DAY.as_millis() as u64;
+    let (lead, format) = if has_date { ("on", "%Y-%m-%d at %H:%M %Z") } else { ("at", "%H:%M %Z") };
     let time = calendar::format(due, &schedule.zone, format);
     // A job that reports only its end may still be running.
-    if last.is_some_and(|run| run.started.is_none()) {
-        format!("did not report the run due {time}")
+    let text = if last.is_some_and(|run| run.started.is_none()) {
+        format!("did not report the run due {lead} {time}")
     } else {
-        format!("did not start {time}")
-    }
+        format!("did not start {lead} {time}")
+    };
+    JobFault { since: due, text, time: Some(WrittenTime { text: time, unix_ms: due, has_date }) }
 }

@@ -12,14 +12,11 @@
 
 use std::{
     collections::BTreeMap,
-    fs,
-    io::{self, Write as _},
+    fs, io,
     path::Path,
     sync::Arc,
     time::{Duration, Instant},
 };
-
-use flate2::{Compression, write::GzEncoder};
 
 use heartprobe_os::clock;
 use heartprobe_storage::{
@@ -216,9 +213,7 @@ impl JobFiles {
 }
 
 fn write_recent(folder: &Path, content: &[u8]) -> io::Result<()> {
-    let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
-    packed.write_all(content)?;
-    file::replace_padded(&folder.join(RECENT.name), &packed.finish()?, RESERVE)
+    file::replace_padded(&folder.join(RECENT.name), &file::pack(content)?, RESERVE)
 }
 
 /// Saves every change at once. Reports that arrive during a save share the next one.

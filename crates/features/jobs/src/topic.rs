@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use heartprobe_cluster::topic::{Announcer, Topic, TopicMessage, carry};
-use heartprobe_live::maintenance::Maintenance;
+use heartprobe_cluster::topic::{Announcer, Topic, TopicMessage, encode_fields};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -31,7 +30,7 @@ struct AnnouncedJobs<'a> {
 }
 
 impl Announcer for AnnouncedJobs<'_> {
-    fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+    fn news(&mut self) -> Vec<Vec<u8>> {
         let board = self.board;
         let changes = board.changes(&mut self.told).into_iter();
         let mut news: Vec<_> =
@@ -41,7 +40,7 @@ impl Announcer for AnnouncedJobs<'_> {
         {
             news.push(JobNews::Coverage((*coverage).clone()));
         }
-        let message = |jobs| carry(maintenance, &JobMessage { jobs });
+        let message = |jobs| encode_fields(&JobMessage { jobs });
         news.into_iter().map(message).collect()
     }
 }
@@ -53,7 +52,7 @@ impl Topic for JobBoard {
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
         let offset = message.clock_offset.saturating_mul(1_000);
-        match message.carried().map(|JobMessage { jobs }| jobs) {
+        match message.fields().map(|JobMessage { jobs }| jobs) {
             Some(JobNews::Record(id, record)) => {
                 self.hear(&id, &record.shifted(offset.saturating_neg()));
             }

@@ -6,6 +6,7 @@
 //! first host's group. The title names what is shown. Incidents that the mesh has found link to its
 //! matrix instead.
 
+mod figures;
 mod fleet;
 mod members;
 mod overview;
@@ -37,8 +38,9 @@ use heartprobe_web::{
 use serde::{Deserialize, Serialize};
 
 use self::{
+    figures::LatencyFigures,
     shard::{Observer, Shard},
-    steps::{DAY, LatencyStep, csv, read_steps, rounded, times},
+    steps::{DAY, LatencyStep, counted_steps, csv, rounded, times},
     subject::LatencySubject,
 };
 use crate::{
@@ -118,6 +120,8 @@ struct LatencyReport {
     until: String,
     /// The length of a step, s.
     step_seconds: u64,
+    #[serde(flatten)]
+    figures: LatencyFigures,
     /// The steps that were recorded, the oldest first.
     steps: Vec<LatencyStep>,
     /// Its incidents in that time: at most 1,000, the open and the latest ones.
@@ -178,6 +182,7 @@ async fn get_latency(
         since: rfc3339(times.start * 1_000),
         until: rfc3339(times.end * 1_000),
         step_seconds: tier.step,
+        figures: LatencyFigures::of(&[], tier),
         steps: Vec::new(),
         incidents: Vec::new(),
         availability: Vec::new(),
@@ -186,20 +191,24 @@ async fn get_latency(
         let wanted = times.clone();
         let read = move |_: &Path| {
             let mut damaged = DamagedFiles::new();
-            let steps = read_steps(&folder, series.key(), tier, &wanted, &mut damaged)?;
+            let points = read(&folder, series.key(), tier, wanted.clone(), &mut damaged)?;
+            let figures = LatencyFigures::of(&points, tier);
+            let steps = counted_steps(points, &folder, series.key(), tier, &wanted, &mut damaged)?;
             let before = wanted.start..steps.first().map_or(wanted.end, |first| first.start);
             Ok((
+                figures,
                 steps,
                 is_zone && has_steps(&folder, tier, &before)?,
                 availability(&folder, series.key(), now, &mut damaged)?,
                 note_damage(damaged),
             ))
         };
-        let (steps, is_new, availability, damage) = read_history(&shared, read).await?;
+        let (figures, steps, is_new, availability, damage) = read_history(&shared, read).await?;
         report.damage = damage;
         if is_new && report.missing.is_none() {
             report.notices.push(NEW_ZONE.to_owned());
         }
+        report.figures = figures;
         report.steps = steps;
         report.availability = availability;
     }

@@ -18,7 +18,7 @@ use crate::{DamagedFiles, FINE_SPAN, FINE_TIER, Summary, Tier, outline::Outline}
 
 /// Logs each of these files once, and says what an answer may lack; `None` if there are none.
 pub fn note_damage(files: DamagedFiles) -> Option<String> {
-    let found = |file| Damage::found(file, "steps of delay and loss");
+    let found = |file| Damage::logged(file, "steps of delay and loss");
     Damage::describe(&files.into_iter().map(found).collect::<Vec<_>>())
 }
 

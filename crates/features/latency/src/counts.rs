@@ -88,7 +88,7 @@ mod tests {
     use std::{fs, path::Path};
 
     use super::*;
-    use crate::{DamagedFiles, Store, TIERS, Tier, api::steps::read_steps, read};
+    use crate::{DamagedFiles, Store, TIERS, Tier, api::steps::counted_steps, read};
 
     const KEY: u64 = 7;
     const START: u64 = 100 * 86_400;
@@ -101,7 +101,9 @@ mod tests {
 
     fn counts_of_steps(folder: &Path, tier: Tier) -> Vec<Option<(u64, u64)>> {
         let mut damaged = DamagedFiles::new();
-        let steps = read_steps(folder, KEY, tier, &(START..START + 86_400), &mut damaged).unwrap();
+        let times = START..START + 86_400;
+        let points = read(folder, KEY, tier, times.clone(), &mut damaged).unwrap();
+        let steps = counted_steps(points, folder, KEY, tier, &times, &mut damaged).unwrap();
         assert_eq!(damaged, DamagedFiles::new());
         let counts = steps.iter().map(|step| step.pings_sent.zip(step.pings_lost));
         counts.collect()

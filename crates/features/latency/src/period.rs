@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     DamagedFiles, PingCounts, Series, Summary, TIERS, Tier,
-    api::steps::{LatencyStep, read_steps},
+    api::steps::{LatencyStep, counted_steps},
     board::{LatencyBoard, note_damage},
     counts::COUNTS_FOLDER,
     rank::{Order, rank, rank_by_network},
-    read::scan,
+    read::{read, scan},
     record::Record,
     segment,
 };
@@ -192,10 +192,11 @@ impl<'a> PeriodReader<'a> {
         rank_by_network(&mut ranked, |at| Some(series[at].1?.unreachable));
         let mut graphs = Vec::new();
         for (at, _) in ranked.into_iter().take(count) {
+            let points = read(folder, keys[at], tier, times.clone(), damaged)?;
             graphs.push(PeriodGraph {
                 scope: series[at].0.name().to_owned(),
                 step_seconds: tier.step,
-                steps: read_steps(folder, keys[at], tier, times, damaged)?,
+                steps: counted_steps(points, folder, keys[at], tier, times, damaged)?,
             });
         }
         Ok(graphs)

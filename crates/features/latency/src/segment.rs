@@ -7,6 +7,9 @@
 //! | 8 for each column | the key of its series; 0: free |
 //! | 12 for each column, for each step | a [record](crate::Summary); zeros: none |
 //!
+//! Nothing is synced, so a power cut or a full disk can end a write anywhere. What is missing or
+//! ends in zeros is a gap, and no damage.
+//!
 //! The name is the time of the first step, a dot, and a serial number. A minute of all series is one sequential write.
 
 use std::{
@@ -95,12 +98,23 @@ impl SegmentName {
         self.first..self.first + tier.rows * tier.step
     }
 
-    /// Calls `take` if it is readable. Adds it to `damaged` if it is not, is cut off, or `take` has read a damaged record.
+    /// Calls `take` if it is readable. Adds it to `damaged` if it is not, or `take` has read a
+    /// damaged record.
     pub fn inspect(&self, tier: Tier, damaged: &mut DamagedFiles, take: impl FnOnce(&Segment)) {
         let segment = self.open(tier, false).inspect(take);
-        let is_damaged = |segment: Segment| segment.has_bad_record.get() || segment.is_cut_off();
-        if segment.map_or_else(|| self.path.exists(), is_damaged) {
+        if segment.map_or_else(|| self.has_header(), |segment| segment.has_bad_record.get()) {
             damaged.insert(self.path.clone());
+        }
+    }
+
+    /// Returns whether anything has reached the place of its header.
+    fn has_header(&self) -> bool {
+        let mut header = [0; HEADER as usize];
+        match File::open(&self.path).and_then(|file| file.read_exact_at(&mut header, 0)) {
+            Ok(()) => header != [0; HEADER as usize],
+            Err(error) => {
+                !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof)
+            }
         }
     }
 
@@ -154,12 +168,6 @@ impl Segment {
         let rows =
             length.saturating_sub(self.offset(self.first)).div_ceil((self.columns * RECORD) as u64);
         self.first..self.first + rows.min(self.tier.rows) * self.tier.step
-    }
-
-    fn is_cut_off(&self) -> bool {
-        let length = self.file.metadata().map_or(0, |file| file.len());
-        let rows = length.checked_sub(self.offset(self.first));
-        rows.is_none_or(|bytes| bytes % (self.columns * RECORD) as u64 != 0)
     }
 
     /// Returns its written steps that begin within `times`.
@@ -234,11 +242,17 @@ impl Segment {
         let read = self
             .file
             .read_exact_at(records.as_flattened_mut(), self.offset(time) + (first * RECORD) as u64);
-        let decode = |(record, &key)| Some((key, R::decode(record, key, time)?));
-        let decoded: Vec<_> = records.iter().zip(keys).filter_map(decode).collect();
-        let written = records.iter().filter(|&&record| record != [0; RECORD]);
-        if read.is_err() || decoded.len() < written.count() {
+        if read.is_err_and(|error| error.kind() != io::ErrorKind::UnexpectedEof) {
             self.has_bad_record.set(true);
+        }
+        let mut decoded = Vec::new();
+        for (record, &key) in records.iter().zip(keys) {
+            match R::decode(record, key, time) {
+                Some(record) => decoded.push((key, record)),
+                // Its key or its end was never written. Pages end at a multiple of four bytes.
+                None if key == 0 || record.ends_with(&[0; 4]) => {}
+                None => self.has_bad_record.set(true),
+            }
         }
         decoded
     }

@@ -1,6 +1,8 @@
 //! Writes minutes, merges them into the coarser tiers, and removes what is too old or too much.
 //!
 //! Coarser steps are merged from the files, so a kill loses only the minute that was being collected.
+//!
+//! At the limit of the size, the oldest `1h` steps go first.
 
 use std::{
     collections::{BTreeMap, HashMap},

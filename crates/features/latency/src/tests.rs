@@ -8,6 +8,7 @@ use std::{
 
 use crate::{
     DamagedFiles, HostState, Point, SERIES_SIZE, Samples, Store, Summary, TIERS, Tier,
+    board::note_damage,
     rank::{Order, rank},
     read,
     record::{RECORD, Record as _},
@@ -216,14 +217,16 @@ fn damage_is_a_gap_and_writing_continues() {
 }
 
 #[test]
-fn reader_and_writer_name_damaged_files() {
-    let harms: [fn(&fs::File, u64); 5] = [
-        |_, _| {},
+fn reader_and_writer_name_damaged_files_but_no_unfinished_ones() {
+    let harms: [fn(&fs::File, u64); 7] = [
         |file, _| file.write_all_at(b"junk", 0).unwrap(),
         |file, length| {
             file.write_all_at(b"junk", length - 9 * RECORD as u64).unwrap();
         },
+        |_, _| {},
         |file, length| file.set_len(length - 5).unwrap(),
+        |file, length| file.set_len(length - 9 * RECORD as u64 + 8).unwrap(),
+        |file, length| file.write_all_at(&vec![0; length as usize], 0).unwrap(),
         |file, _| file.set_len(0).unwrap(),
     ];
     for (number, harm) in harms.into_iter().enumerate() {
@@ -234,12 +237,14 @@ fn reader_and_writer_name_damaged_files() {
         let path = files(folder.path(), 0).remove(0);
         let file = fs::File::options().write(true).open(&path).unwrap();
         harm(&file, file.metadata().unwrap().len());
-        let expected: DamagedFiles = (number > 0).then_some(path).into_iter().collect();
+        let expected: DamagedFiles = (number < 2).then_some(path).into_iter().collect();
         let mut damaged = DamagedFiles::new();
         read(folder.path(), 1, TIERS[0], START..START + HOUR, &mut damaged).unwrap();
         assert_eq!(damaged, expected, "{number}");
         record(&mut store, [15], series);
         assert_eq!(store.take_damaged(), expected, "{number}");
+        note_damage(expected);
+        assert_eq!(heartprobe_storage::faults::lost(folder.path()), None, "{number}");
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
-use heartprobe_config::section::{Section, SectionSettings};
+use heartprobe_config::section::{FeatureSettings, Section, SectionSettings};
 use heartprobe_fleet::{Fleet, matchers::LabelMatchers};
 use heartprobe_mesh_agent::{INTERVALS, MOST_PINGS};
 use heartprobe_yaml::{Field, keys};
@@ -17,22 +17,25 @@ keys!(MeshKeys: peers, interval, hosts, loss_threshold, port);
 pub struct MeshSection(pub Option<MeshSettings>);
 
 impl SectionSettings for MeshSection {
+    fn warnings(&self, fleet: &Fleet, _: &FeatureSettings) -> Vec<String> {
+        let is_empty =
+            |mesh: &MeshSettings| fleet.iter().all(|(_, one)| !mesh.includes(fleet, one));
+        let warning =
+            "the mesh has no hosts: it needs targets with probe: heartprobe that match mesh.hosts";
+        Vec::from_iter(self.0.as_ref().is_some_and(is_empty).then(|| warning.to_owned()))
+    }
+
     fn describe(&self, fleet: &Fleet, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(mesh) = &self.0 else {
             return Ok(());
         };
-        match fleet.iter().filter(|(_, target)| mesh.includes(fleet, target)).count() {
-            0 => writeln!(
-                f,
-                "warning: the mesh has no hosts: it needs targets with probe: heartprobe that match mesh.hosts"
-            ),
-            hosts => writeln!(
-                f,
-                "mesh: {hosts} of {} targets, each of which sends up to {:.1} pings/s to others",
-                fleet.len(),
-                f64::from(mesh.peers) / mesh.interval.as_secs_f64()
-            ),
-        }
+        let hosts = fleet.iter().filter(|(_, target)| mesh.includes(fleet, target)).count();
+        writeln!(
+            f,
+            "mesh: {hosts} of {} targets, each of which sends up to {:.1} pings/s to others",
+            fleet.len(),
+            f64::from(mesh.peers) / mesh.interval.as_secs_f64()
+        )
     }
 }
 

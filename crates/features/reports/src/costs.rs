@@ -70,7 +70,10 @@ fn takeover(earlier: &Incident, incidents: &[&Incident]) -> u64 {
 
 /// Returns the last of a host's `silenced` incidents whose fault `next` takes over.
 fn predecessor<'a>(next: &Incident, silenced: &[&'a Incident]) -> Option<&'a Incident> {
-    let closed = silenced.iter().filter(|earlier| period(earlier).end <= next.headline.opened);
+    let closed = silenced.iter().filter(|earlier| {
+        period(earlier).end <= next.headline.opened
+            || earlier.is_muted() && earlier.successors.iter().any(|one| one.id == next.headline.id)
+    });
     let same_fault = closed.filter(|earlier| succeeds(next, earlier));
     same_fault.max_by_key(|earlier| earlier.headline.opened).copied()
 }
@@ -82,10 +85,11 @@ pub(super) fn rank<'a>(
     history: &FleetHistory,
 ) -> Vec<(f64, &'a Incident)> {
     let incidents_of = LazyCell::new(|| by_member(outages.iter()));
-    let silenced_of = by_member(outages.iter().filter(|incident| incident.withdrawn > 0));
+    let silenced_of =
+        by_member(outages.iter().filter(|incident| incident.withdrawn > 0 || incident.is_muted()));
     let part = |incident: &'a Incident, member: &TargetId| {
         let time = period(incident);
-        // A silence closes an incident, but its outage goes on.
+        // Marking its hosts as known dead closes an incident, but its outage goes on.
         let latest_end = match incident.withdrawn {
             0 => time.end,
             _ => takeover(incident, &incidents_of[member]).max(time.end),
@@ -147,7 +151,7 @@ pub(super) fn count_by<'a>(
 
 #[cfg(test)]
 mod tests {
-    use heartprobe_incident_types::{Headline, Severity};
+    use heartprobe_incident_types::{Headline, Severity, Silence};
 
     use super::*;
 
@@ -175,6 +179,16 @@ mod tests {
 
         let since = |next| predecessor(next, &[&app, &app_again]).map(|one| one.headline.since);
         assert_eq!(all.map(since), [None, None, None, Some(10), Some(50)]);
+    }
+
+    #[test]
+    fn successor_of_a_silenced_incident_is_not_charged_for_the_same_time() {
+        let next = incident(None, [10, 50, 90]);
+        let mut rack = incident(None, [10, 12, 52]);
+        rack.successors.push(next.headline.reference());
+        rack.silence =
+            Some(Silence { author: None, reason: "x".into(), since: 20, until: Some(49) });
+        assert_eq!(predecessor(&next, &[&rack]), Some(&rack));
     }
 
     #[test]

@@ -139,8 +139,7 @@ async fn get_report(
         }
         (_, AnswerFormat::Csv) => {
             let missing = report.missing.take();
-            let targets = targets.take(limit);
-            let rows = report.csv_rows().chain(targets.map(rows::target_row));
+            let rows = report.csv_rows_with(targets.take(limit));
             let parts = stream::iter(rows).chunks(CSV_PART);
             Ok(csv::stream(parts.map(|rows| Ok(csv::csv(&rows))), missing.as_deref()))
         }

@@ -66,7 +66,7 @@ pub(super) fn make(
         missing.push("delay and loss cover only this monitor's shard".to_owned());
     }
     let series: Vec<_> = scopes.keys().take(MAX_SCOPES).map(|scope| Series::zone(scope)).collect();
-    let seconds = time.start / 1_000..time.end.div_ceil(1_000);
+    let seconds = query.seconds(time);
     let graphs = if query.graphs { MAX_GRAPHS } else { 0 };
     // Availability does not depend on these files.
     let history = summarize(live, &series, &seconds, graphs, now / 1_000).unwrap_or_else(|error| {

@@ -21,6 +21,8 @@ pub(super) struct ReportQuery {
     since: Option<TimeParameter>,
     /// Until this time, usually now and never later.
     until: Option<TimeParameter>,
+    /// The time to take for now, so that an earlier report can be repeated.
+    as_of: Option<TimeParameter>,
     /// This month in place of `since` and `until`, such as 2026-11.
     month: Option<String>,
     /// The zone of the month, usually UTC.
@@ -87,6 +89,13 @@ impl ReportQuery {
             && label.is_none_or(|label| label.matches_target(fleet, target))
     }
 
+    /// Returns the time of the steps of delay and loss that count for a period, in seconds.
+    pub fn seconds(&self, time: &Range<u64>) -> Range<u64> {
+        // The minute that was running then had not been recorded.
+        let recorded = self.as_of.map_or(u64::MAX, |time| time.0 / 60_000 * 60);
+        time.start / 1_000..time.end.div_ceil(1_000).min(recorded)
+    }
+
     /// Checks the question at `now`, and returns its period.
     pub fn period(&self, now: u64) -> Result<Period, String> {
         if self.objective.is_some_and(|percent| !(percent > 1.0 && percent < 100.0)) {
@@ -97,6 +106,9 @@ impl ReportQuery {
         if self.by.as_deref().is_some_and(|name| !is_label_name(name)) {
             return Err("by: expected the name of one label, such as site".to_owned());
         }
+        // A report names its period in whole seconds, and must cover exactly that.
+        let whole = |time: u64| time - time % 1_000;
+        let now = whole(self.as_of.map_or(now, |time| time.0.min(now)));
         let zone = calendar::time_zone(Some(self.time_zone.as_deref().unwrap_or("UTC")))?;
         let asked = match (&self.month, self.since, self.until) {
             (Some(month), None, None) => calendar::month(month, &zone)?,
@@ -108,7 +120,7 @@ impl ReportQuery {
                     ..until.map_or(now, |until| until.0)
             }
         };
-        let time = asked.start..asked.end.min(now);
+        let time = whole(asked.start)..asked.end.min(now);
         match (time.is_empty(), &self.month) {
             (true, Some(month)) => Err(format!("month: {month} has not begun")),
             (true, None) => Err("since: expected a time before until and before now".to_owned()),
@@ -133,9 +145,15 @@ mod tests {
                 ..ReportQuery::default()
             })
         };
-        assert_eq!(between(1, 2), Some((1..2, 0)));
-        assert_eq!(between(1, 70_000), Some((1..60_000, 10_000)));
+        assert_eq!(between(1_001, 2_000), Some((1_000..2_000, 0)));
+        assert_eq!(between(1, 70_000), Some((0..60_000, 10_000)));
         assert_eq!(between(60_000, 70_000), None);
+        let repeated = ReportQuery {
+            until: Some(TimeParameter(70_000)),
+            as_of: Some(TimeParameter(50_000)),
+            ..ReportQuery::default()
+        };
+        assert_eq!(period(repeated), Some((0..50_000, 20_000)));
         let month = |month: &str| {
             period(ReportQuery { month: Some(month.into()), ..ReportQuery::default() })
         };

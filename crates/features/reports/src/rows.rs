@@ -1,10 +1,10 @@
 //! A report as rows of CSV.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, sync::Arc};
 
 use super::types::{AvailabilityReport, FleetReport, ScopeQuality, TargetAvailability};
 
-const HEAD: [&str; 23] = [
+const HEAD: [&str; 25] = [
     "group",
     "target",
     "availability",
@@ -28,11 +28,23 @@ const HEAD: [&str; 23] = [
     "source",
     "destination",
     "failed_checks",
+    "since",
+    "until",
 ];
 
 impl FleetReport {
     /// Returns the names of the columns, and then a row for each zone, group and target.
-    pub fn csv_rows(self) -> impl Iterator<Item = [String; 23]> {
+    pub fn csv_rows(self) -> impl Iterator<Item = [String; 25]> {
+        self.csv_rows_with(std::iter::empty())
+    }
+
+    /// Returns the same, followed by the rows of `further` targets.
+    pub(super) fn csv_rows_with(
+        self,
+        further: impl Iterator<Item = TargetAvailability>,
+    ) -> impl Iterator<Item = [String; 25]> {
+        let period = Arc::new([self.since, self.until]);
+        let [for_zones, for_groups] = [period.clone(), period.clone()];
         let scopes = self.network.unwrap_or_default().scopes;
         let by_name = |name: fn(&ScopeQuality) -> Option<String>| -> HashMap<_, _> {
             scopes.iter().filter_map(|one| Some((name(one)?, one.clone()))).collect()
@@ -43,26 +55,23 @@ impl FleetReport {
         let groups = self.groups.into_iter();
         std::iter::once(HEAD.map(str::to_owned))
             .chain(zones.map(move |one| {
-                row(["", "", &one.zone], one.availability, of_zones.get(&one.zone))
+                row(["", "", &one.zone], one.availability, of_zones.get(&one.zone), &for_zones)
             }))
             .chain(groups.map(move |one| {
-                row([&one.group, "", ""], one.availability, of_groups.get(&one.group))
+                row([&one.group, "", ""], one.availability, of_groups.get(&one.group), &for_groups)
             }))
-            .chain(self.targets.into_iter().map(target_row))
+            .chain(self.targets.into_iter().chain(further).map(move |one| {
+                row([&one.id.group, &one.id.target, ""], one.availability, None, &period)
+            }))
     }
-}
-
-pub(super) fn target_row(
-    TargetAvailability { id, availability, .. }: TargetAvailability,
-) -> [String; 23] {
-    row([&id.group, &id.target, ""], availability, None)
 }
 
 fn row(
     [group, target, zone]: [&str; 3],
     of: AvailabilityReport,
     quality: Option<&ScopeQuality>,
-) -> [String; 23] {
+    [since, until]: &[String; 2],
+) -> [String; 25] {
     let optional = |value: Option<f64>| value.map_or_default(|value| value.to_string());
     let count = |count: Option<u64>| count.map_or_default(|count| count.to_string());
     let endpoints = quality.and_then(|quality| quality.endpoints.as_ref());
@@ -90,5 +99,7 @@ fn row(
         endpoints.map_or_else(String::new, |ends| ends.sources.join(" ")),
         endpoints.map_or_else(String::new, |ends| ends.destinations.join(" ")),
         of.facts.map_or_else(String::new, |facts| facts.failed_checks()),
+        since.clone(),
+        until.clone(),
     ]
 }

@@ -28,7 +28,7 @@ pub use self::{
     http::HttpCheck,
     pid_file::PidFileCheck,
     process::ProcessCheck,
-    systemd::{SystemdCheck, is_starting, is_stopped, restart_problem, unit_property},
+    systemd::{StopWatch, SystemdCheck, is_starting, restart_problem, unit_property},
     tcp::TcpCheck,
 };
 use self::{deadline::Deadline, output::CheckOutput};

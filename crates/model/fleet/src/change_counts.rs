@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt, ops::AddAssign};
 
 use probe_common::index::TargetIndex;
 
-use super::{Class, Fleet, HttpQuery, Target};
+use super::{Class, Fleet, Query, Target};
 
 /// How many targets have changed. A renamed target counts as removed and added.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -81,10 +81,8 @@ fn has_same_settings(old: &Fleet, before: &Target, new: &Fleet, after: &Target) 
         && (old_class == new_class || without_tls(old_class) == without_tls(new_class))
 }
 
-/// Leaves out the loaded TLS settings, which differ after every reload.
 fn without_tls(class: &Class) -> Class {
-    let http = class.http.clone().map(|query| HttpQuery { tls: None, redirects: None, ..query });
-    Class { http, ..class.clone() }
+    Class { query: class.query.clone().map(Query::without_tls), ..class.clone() }
 }
 
 impl AddAssign for ChangeCounts {
@@ -171,7 +169,8 @@ mod tests {
         let secure = || {
             let mut fleet = fleet(&["a"]);
             let tls = Some(TlsHandle(Arc::new(())));
-            fleet.classes[0].http = Some(HttpQuery { tls, ..HttpQuery::default() });
+            fleet.classes[0].query =
+                Some(Query::Http(crate::HttpQuery { tls, ..Default::default() }));
             fleet
         };
         let moved = secure().at_addresses(|_| Some([192, 0, 2, 9].into()));

@@ -4,7 +4,6 @@
 
 mod address;
 mod beat_sources;
-mod body_pattern;
 mod capacity;
 mod change_counts;
 mod changes;
@@ -13,7 +12,6 @@ mod detail;
 mod difference;
 mod hash;
 mod host_services;
-mod http;
 mod id;
 mod identity;
 mod index;
@@ -29,6 +27,7 @@ mod patch;
 pub mod pattern;
 mod plan;
 mod probe;
+mod query;
 pub mod relabel;
 mod renumber;
 pub mod retry;
@@ -65,7 +64,6 @@ use probe_common::{
 pub use self::{
     address::TargetAddress,
     beat_sources::BeatSources,
-    body_pattern::{BodyPattern, BodyPatternError, BodySearch},
     capacity::{Capacity, MOST_CLASSES, MOST_GROUPS},
     change_counts::ChangeCounts,
     chunks::ChunkedVec,
@@ -73,18 +71,22 @@ pub use self::{
     difference::{FleetChange, difference},
     hash::mix,
     host_services::ServicesByTarget,
-    http::{HttpQuery, Page, RedirectTls, TlsHandle},
     id::{ServiceId, ShownTarget, TargetId},
     identity::Identity,
     index::Index,
     labels::{LabelSet, LabelSets},
     name_holders::NameHolders,
+    name_search::TargetNames,
     namesakes::AmbiguousName,
     parents::{ParentState, is_own_parent},
     part::{GroupDigest, Part},
     patch::{FleetPatch, PatchLimits},
     plan::{Stage, plan},
     probe::Probe,
+    query::{
+        BodyPattern, BodySearch, Dialogue, DnsQuery, Expectation, HttpQuery, LinePattern, Page,
+        PatternError, Query, RedirectTls, Step, TlsHandle,
+    },
     search::TargetSearch,
     services::{AUTO_GROUP, Adopted, BeatsFrom, ExpectedService, Service},
     set::TargetSet,
@@ -166,8 +168,8 @@ pub struct Class {
     pub group: u32,
     /// How its targets are probed.
     pub probe: Probe,
-    /// The request, for [`Probe::Http`] and [`Probe::Tls`].
-    pub http: Option<HttpQuery>,
+    /// What is asked of the server, if the probe [measures one](Probe::measures_server).
+    pub query: Option<Query>,
     /// Which address of a name is probed.
     pub family: AddressFamily,
     /// How its probes leave.
@@ -226,7 +228,7 @@ impl Default for Class {
         Self {
             group: 0,
             probe: Probe::default(),
-            http: None,
+            query: None,
             family: AddressFamily::default(),
             egress: Egress::default(),
             interval: Duration::from_secs(5),
@@ -257,6 +259,12 @@ impl Default for Class {
 }
 
 impl Class {
+    /// Returns whether its targets fail when their names do not exist. Others are still probed at
+    /// their last addresses.
+    pub const fn checks_names(&self) -> bool {
+        matches!(self.query, Some(Query::Http(HttpQuery { is_url: true, .. })))
+    }
+
     /// Returns whether the DNS names of its targets must be resolved.
     pub fn needs_address(&self) -> bool {
         self.pinged || self.beats_from == BeatsFrom::Target

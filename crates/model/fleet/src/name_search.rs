@@ -9,7 +9,7 @@ use heartprobe_values::host_name;
 use probe_common::index::TargetIndex;
 
 use super::{
-    Fleet, Group, ShownTarget, TargetId,
+    Fleet, Group, ShownTarget, Target, TargetId,
     numbers::{Numbers, hash},
 };
 
@@ -95,6 +95,39 @@ impl Fleet {
     }
 }
 
+/// Names of targets as a user writes them, ordered so that a target is compared with few of them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TargetNames(Vec<(u32, Box<str>)>);
+
+impl TargetNames {
+    /// Returns whether the list is empty.
+    pub const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the names, in no particular order.
+    pub fn iter(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|(_, name)| &**name)
+    }
+
+    /// Returns the names that mean this target.
+    pub fn of(&self, fleet: &Fleet, target: &Target) -> impl Iterator<Item = &str> {
+        let wanted = target.label().with_text(key);
+        let rest = &self.0[self.0.partition_point(|&(key, _)| key < wanted)..];
+        let alike = rest.iter().take_while(move |(key, _)| *key == wanted);
+        alike.map(|(_, name)| &**name).filter(|name| fleet.is_called(target, name))
+    }
+}
+
+impl<T: Into<Box<str>>> FromIterator<T> for TargetNames {
+    fn from_iter<I: IntoIterator<Item = T>>(names: I) -> Self {
+        let names = names.into_iter().map(Into::into);
+        let mut names: Vec<_> = names.map(|name| (key(&name), name)).collect();
+        names.sort_unstable();
+        Self(names)
+    }
+}
+
 /// `gw` and `gw@192.0.2.1` can mean the same target, so they have the same key.
 fn key(name: &str) -> u32 {
     hash(&name.split('@').next().map(host_name::normalize))
@@ -105,7 +138,7 @@ mod tests {
     use probe_common::index::ClassIndex;
 
     use super::*;
-    use crate::{Class, Name, Origin, Target};
+    use crate::{Class, Name, Origin};
 
     /// Returns 100 groups, whose targets `name_of` names by a role and the group's number.
     fn fleet(name_of: impl Fn(&str, u8) -> String) -> Fleet {

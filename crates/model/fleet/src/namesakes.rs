@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 use probe_common::index::TargetIndex;
 
 use super::{
-    Fleet, HttpQuery, Identity, Name, NameHolders, Origin, Page, Target, TargetId,
+    Fleet, Identity, Name, NameHolders, Origin, Page, Query, Target, TargetId,
     numbers::{Numbers, hash},
 };
 
@@ -131,23 +131,14 @@ impl Fleet {
 
     /// Returns whether a user means this target by `name`, within its group.
     pub fn is_called(&self, target: &Target, name: &str) -> bool {
-        self.is_called_any(target, &[name])
-    }
-
-    /// Works like [`Self::is_called`], for several names.
-    pub fn is_called_any(&self, target: &Target, names: &[impl AsRef<str>]) -> bool {
-        let plain = self.plain_name(target);
-        let is_meant = |name: &str| {
+        let is_meant = || {
             let id = TargetId { group: self.group_of(target).name.clone(), target: name.into() };
             self.find_written(&id).and_then(|index| self.target(index)) == Some(target)
         };
-        target.label().with_text(|label| {
-            names.iter().any(|name| {
-                let name: &str = name.as_ref();
-                let is_exact = label == name || plain == Some(name) || has_full_name(target, name);
-                is_exact || self.is_spelling_of(target, name) && is_meant(name)
-            })
-        })
+        target.label().with_text(|label| label == name)
+            || self.plain_name(target) == Some(name)
+            || has_full_name(target, name)
+            || self.is_spelling_of(target, name) && is_meant()
     }
 
     /// Returns the key that a discovered target had before a namesake came or left.
@@ -185,9 +176,9 @@ impl Fleet {
         target.map_or(written, |target| self.id_of(target))
     }
 
-    /// Returns the page that an HTTP or TLS probe asks for.
+    /// Returns the page that a probe asks for.
     pub(super) fn page_of(&self, target: &Target) -> Option<Page<'_>> {
-        self.class_of(target).http.as_ref().map(HttpQuery::page)
+        self.class_of(target).query.as_ref().map(Query::page)
     }
 
     /// Returns the targets that share a name, by name and in the order of the lists.

@@ -26,10 +26,14 @@ pub enum Probe {
     Stamp,
     /// A TCP handshake.
     Tcp,
-    /// A TLS handshake.
+    /// `probe: tcp` with `query_response`.
+    Dialogue,
+    /// A TLS handshake, and the steps of `query_response`.
     Tls,
-    /// A GET request.
+    /// An HTTP request.
     Http,
+    /// A DNS query.
+    Dns,
 }
 
 impl Probe {
@@ -41,11 +45,13 @@ impl Probe {
         ("tcp", Self::Tcp),
         ("tls", Self::Tls),
         ("http", Self::Http),
+        ("dns", Self::Dns),
     ];
 
     /// Returns its name in the configuration.
     pub fn name(self) -> &'static str {
-        let word = Self::WORDS.iter().find(|(_, probe)| *probe == self);
+        let written = if self == Self::Dialogue { Self::Tcp } else { self };
+        let word = Self::WORDS.iter().find(|(_, probe)| *probe == written);
         word.map_or("", |(name, _)| name)
     }
 
@@ -56,13 +62,13 @@ impl Probe {
             Self::Heartprobe => Some(ProbeKind::Heartprobe),
             Self::Icmp => Some(ProbeKind::Icmp),
             Self::Stamp => Some(ProbeKind::Stamp),
-            Self::Tcp | Self::Tls | Self::Http => None,
+            Self::Tcp | Self::Dialogue | Self::Tls | Self::Http | Self::Dns => None,
         }
     }
 
     /// Returns whether its delay and failures are also those of a server program.
     pub const fn measures_server(self) -> bool {
-        matches!(self, Self::Tls | Self::Http)
+        matches!(self, Self::Dialogue | Self::Tls | Self::Http | Self::Dns)
     }
 
     /// Returns the longest timeout. The receivers of datagrams count nanoseconds in 32 bits.
@@ -70,7 +76,7 @@ impl Probe {
         Duration::from_secs(if self.is_connection() { 60 } else { 4 })
     }
 
-    /// Returns whether it is a TCP connection.
+    /// Returns whether each probe has a connected socket of its own.
     pub const fn is_connection(self) -> bool {
         self.datagram().is_none()
     }

@@ -38,18 +38,21 @@ impl Fleet {
     pub(super) fn longer_url_names(&self, holders: NameHolders<'_>) -> Vec<(TargetIndex, String)> {
         let mut claims = Vec::new();
         let mut renames = Vec::new();
+        let mut configured = foldhash::HashSet::default();
         for (index, target) in self.iter() {
             let Some(url) = self.url(target) else {
                 continue;
             };
             let Some(name) = url.page.longer_name(&url.id.target) else {
+                // The targets of the configuration come first, and have their names already.
+                configured.insert(url.id);
                 continue;
             };
             let id = TargetId { group: url.id.group.clone(), target: name.as_str().into() };
             let longer = Url { id, page: url.page };
             if target.origin != Origin::Listed {
                 claims.push((NameClaim::Configured, index, url, name));
-            } else if longer.claim(holders) == NameClaim::New {
+            } else if longer.claim(holders) == NameClaim::New && !configured.contains(&longer.id) {
                 claims.push((url.claim(holders), index, url, name));
             } else {
                 renames.push((index, name));

@@ -46,7 +46,7 @@ pub struct IncidentFacts {
     /// For a fault of the monitor: the id of the group or the source that has it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
-    /// When a certificate expires, or since when a cluster is silent.
+    /// When a certificate expires, when a missed run was due, or since when a cluster is silent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<WrittenTime>,
     /// Marks a stored headline without facts, until they have been read from its words.

@@ -12,8 +12,8 @@ use heartprobe_verdicts::{check_failure::FailedCheck, unknown_variant::or_defaul
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    CrashLoop, FlapOutages, IncidentFacts, IncidentKind, IncidentScope, LabelValues, Lack,
-    Measurement, Rule, Severity, Timing, WrittenTime,
+    CrashLoop, FaultKey, FlapOutages, IncidentFacts, IncidentKind, IncidentScope, LabelValues,
+    Lack, Measurement, Rule, Severity, Silence, Timing, WrittenTime,
 };
 
 /// How many members an incident names.
@@ -24,6 +24,10 @@ const MILESTONES: usize = 100;
 
 /// Changes within this time are merged into one milestone.
 const MILESTONE_STEP: Duration = Duration::from_secs(10);
+
+/// Two monitors that open alike incidents within this time have raced for one outage. Otherwise the
+/// older incident is left over from an earlier outage.
+const RACE: Duration = Duration::from_secs(30);
 
 /// What the members of an incident have in common, besides their symptom and scope.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -208,6 +212,11 @@ impl Headline {
             && (&self.service, &self.scope) == (&other.service, &other.scope)
     }
 
+    /// Returns whether two monitors have opened both at once for the same outage.
+    pub fn is_twin_of(&self, other: &Self) -> bool {
+        self.is_alike(other) && Duration::from_millis(self.opened.abs_diff(other.opened)) <= RACE
+    }
+
     /// Returns whether its members are hosts, and not findings or a path.
     pub fn is_of_hosts(&self) -> bool {
         self.is_known()
@@ -275,7 +284,7 @@ pub struct Incident {
     pub peak: u32,
     /// When its last host recovered. Hosts that continue in another incident do not count.
     pub recovered: Option<u64>,
-    /// How many affected hosts went into maintenance or were removed.
+    /// How many affected hosts went into maintenance or were removed, and have not worked since.
     pub withdrawn: u32,
     /// The groups of all its members.
     pub groups: BTreeSet<String>,
@@ -312,6 +321,12 @@ pub struct Incident {
     /// The most common reason why the checks of its services fail or last failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<FailedCheck>,
+    /// For the failed probe of one host: its latest cause, if that is not the one of the headline.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub later_cause: Option<String>,
+    /// The time that the latest sentence of its finding names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finding_time: Option<WrittenTime>,
     /// For loss or delay in a scope of several sites: the affected ones, the worst first.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub worst_sites: String,
@@ -350,6 +365,15 @@ pub struct Incident {
     /// What has happened since it opened, such as `down 8 times in 5 min`; may be empty. Labels cannot carry that.
     #[serde(default)]
     pub note: String,
+    /// See [`Finding::reasons`](crate::Finding::reasons).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reasons: Option<u32>,
+    /// Set once somebody has silenced it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub silence: Option<Silence>,
+    /// The faults that its silence covers now, in ascending order.
+    #[serde(skip)]
+    pub silenced_faults: Arc<[FaultKey]>,
     /// Whether the parent in `evidence` answers again.
     #[serde(skip)]
     pub is_parent_back: bool,
@@ -382,8 +406,11 @@ impl Incident {
             has_dead_paths: false,
             crash_loop: None,
             flap_outages: None,
+            reasons: None,
             first_check: None,
             check: None,
+            later_cause: None,
+            finding_time: None,
             worst_sites: String::new(),
             worst_site: String::new(),
             onset: None,
@@ -397,6 +424,8 @@ impl Incident {
             became_unknown: false,
             eased: None,
             note: String::new(),
+            silence: None,
+            silenced_faults: Arc::default(),
             is_parent_back: false,
             keys: Arc::default(),
         }
@@ -408,6 +437,11 @@ impl Incident {
             Some(Timing::Dated(time)) => time,
             _ => noticed,
         })
+    }
+
+    /// Returns whether its hosts went on to its successors without a recovery.
+    pub const fn is_continued(&self) -> bool {
+        !self.successors.is_empty() && self.eased.is_none()
     }
 
     /// Returns the end that the summary gives: that of all members, or else that of most.
@@ -455,9 +489,10 @@ impl Incident {
         match &mut self.timeline[..] {
             [.., before, last]
                 if next.time < last.time + MILESTONE_STEP.as_millis() as u64
+                    && next.affected != last.affected
                     && (before.affected < last.affected) == (last.affected < next.affected) =>
             {
-                last.affected = next.affected;
+                *last = Milestone { time: last.time, ..next };
             }
             _ => self.timeline.push(next),
         }
@@ -488,6 +523,9 @@ pub struct Milestone {
     pub time: u64,
     /// The number.
     pub affected: u32,
+    /// Whether hosts had left without a recovery by then.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_withdrawn: bool,
 }
 
 /// What points to the cause of an incident.

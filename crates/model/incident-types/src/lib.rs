@@ -31,6 +31,7 @@ pub mod search;
 mod settings;
 #[doc(hidden)]
 pub mod shared;
+mod silence;
 #[doc(hidden)]
 pub mod summary_label;
 pub mod text;
@@ -50,6 +51,7 @@ pub use self::{
     scope::IncidentScope,
     settings::{IncidentSettings, SeverityRule},
     shared::{SharedMembers, SharedOutages},
+    silence::{FaultKey, Silence},
     timing::{Edge, Timing},
     view::{Finding, FleetView, HostCondition, ServiceFault, ServiceState, Symptom},
 };

@@ -4,18 +4,27 @@
 //! check. Telegram refuses a message with an unknown tag, and Slack and Discord obey mentions. No
 //! escape works in all of them, so each such character is replaced by one that looks similar.
 
-const MAX_CHARACTERS: usize = 250;
+use std::borrow::Cow;
+
+/// A common `label_value_length_limit`. Prometheus drops the whole scrape for one longer value.
+const MAX_BYTES: usize = 200;
+
+const ELLIPSIS: &str = "…";
 
 /// Returns the value of the label for a sentence.
 pub fn of(sentence: &str) -> String {
     let characters: Vec<char> = sentence.chars().collect();
-    let is_cut = characters.len() > MAX_CHARACTERS;
-    let kept = if is_cut { &characters[..MAX_CHARACTERS - 1] } else { &characters[..] };
-    let mut label: String = (0..kept.len()).map(|at| without_markup(kept, at)).collect();
-    if is_cut {
-        label.push('…');
+    let label: String = (0..characters.len()).map(|at| without_markup(&characters, at)).collect();
+    shorten(&label).into_owned()
+}
+
+/// Cuts a sentence to the length of a label.
+pub fn shorten(sentence: &str) -> Cow<'_, str> {
+    if sentence.len() <= MAX_BYTES {
+        return sentence.into();
     }
-    label
+    let end = sentence.floor_char_boundary(MAX_BYTES - ELLIPSIS.len());
+    format!("{}{ELLIPSIS}", &sentence[..end]).into()
 }
 
 /// Returns the character at this position, or its replacement.
@@ -58,8 +67,9 @@ mod tests {
     }
 
     #[test]
-    fn long_sentence_is_cut_to_250_characters() {
-        assert_eq!(of(&"ü".repeat(250)), "ü".repeat(250));
-        assert_eq!(of(&"ü".repeat(251)), "ü".repeat(249) + "…");
+    fn long_sentence_is_cut_to_200_bytes() {
+        assert_eq!(of(&"ü".repeat(100)), "ü".repeat(100));
+        assert_eq!(of(&"ü".repeat(101)), "ü".repeat(98) + "…");
+        assert_eq!(of(&"<".repeat(100)), "‹".repeat(65) + "…");
     }
 }

@@ -36,17 +36,14 @@ impl Locale {
     /// Returns the times that the summary can have.
     fn times(&self, incident: &Incident, has_date: bool) -> Vec<WrittenTime> {
         let headline = &incident.headline;
-        // The time at which a job was due is in the zone of its schedule, and so is its sentence.
-        if headline.kind == IncidentKind::Job {
-            return Vec::new();
-        }
         let start = headline.scope.finding().is_none().then(|| WrittenTime {
             text: self.start(headline, has_date),
             unix_ms: headline.since,
             has_date,
         });
         let end = incident.written_end().map(|end| WrittenTime::new(end, &self.zone, has_date));
-        let times = [headline.facts.time.clone(), start, end];
+        let named = incident.finding_time.as_ref().or(headline.facts.time.as_ref());
+        let times = [named.cloned(), start, end];
         times.into_iter().flatten().collect()
     }
 
@@ -77,7 +74,8 @@ impl Locale {
         let since = self.start(headline, has_dates);
         let repeats = incident.repeats_clause();
         let mut tally = None;
-        let mut summary = match (&headline.scope, incident.recovered, &repeats) {
+        let recovered = if incident.is_continued() { None } else { incident.recovered };
+        let mut summary = match (&headline.scope, recovered, &repeats) {
             (scope, None, _) if scope.finding().is_some() => detail.to_owned(),
             (scope, Some(end), _) if scope.finding().is_some() => {
                 format!("{detail}; ended at {}", self.time(end, has_dates))
@@ -315,7 +313,8 @@ fn state(incident: &Incident, hosts: &str) -> String {
 
 /// Returns when the symptom ended, unless all members left without a recovery.
 fn end(incident: &Incident) -> Option<u64> {
-    incident.until().filter(|_| incident.withdrawn < incident.peak.max(1))
+    let has_recovery = incident.withdrawn < incident.peak.max(1) && !incident.is_continued();
+    if has_recovery { incident.until() } else { None }
 }
 
 /// Returns whether most members have recovered, and none has left in another way.
@@ -370,10 +369,14 @@ fn current_cause(incident: &Incident, count: u32) -> String {
             format!("; {lead} {}", plain.as_ref().unwrap_or(names))
         }
         // These causes are in the present tense.
-        (None, Some(plain)) if end(incident).is_some() && !headline.kind.is_silence() => {
-            format!("; at the time: {plain}")
+        (None, Some(plain)) => {
+            let is_past = end(incident).is_some() && !headline.kind.is_silence();
+            let lead = if is_past { "at the time: " } else { "" };
+            match &incident.later_cause {
+                Some(later) => format!("; {lead}{later}; at first: {plain}"),
+                None => format!("; {lead}{plain}"),
+            }
         }
-        (None, Some(plain)) => format!("; {plain}"),
         (None, None) => format!(", {label}"),
     }
 }
@@ -413,7 +416,12 @@ fn afterword(incident: &Incident, is_for_note: bool) -> Vec<String> {
         }
     });
     let successors = successors.collect::<Vec<_>>().join(" and ");
-    let lead = if incident.eased.is_none() { "not over: " } else { "" };
+    let lead = match incident.recovered {
+        _ if incident.is_continued() => "not over: ",
+        // The sentence gives the end for the hosts that have recovered.
+        Some(_) if !incident.headline.is_single() => "not over for some: ",
+        _ => "",
+    };
     let successors = match incident.successors.len() {
         0 => None,
         _ if is_for_note => Some(format!("continued as {successors}")),

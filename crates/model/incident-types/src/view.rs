@@ -11,7 +11,7 @@ use probe_common::index::TargetIndex;
 
 use crate::{
     CrashLoop, Domains, Edge, FlapOutages, IncidentFacts, IncidentKind, Measurement, MeshFindings,
-    Severity, Timing,
+    Severity, Silence, Timing,
 };
 
 /// The whole fleet at one moment.
@@ -91,6 +91,17 @@ pub trait FleetView {
     /// Returns whether a host in maintenance is down, or lacks one of these services.
     fn is_out_in_window(&self, _host: TargetIndex, _services: &[&str]) -> bool {
         false
+    }
+
+    /// Returns whether a host answers and these of its services work, even if it is in maintenance.
+    fn works(&self, host: TargetIndex, services: &[&str]) -> bool {
+        self.condition(host) == HostCondition::Well
+            && self.service_faults(host).iter().all(|fault| !services.contains(&&*fault.name))
+    }
+
+    /// Returns the silences that hold, by the ids of their incidents; `None` while they are unread.
+    fn silences(&self) -> Option<&BTreeMap<String, Silence>> {
+        None
     }
 
     /// Returns why a host is unwatched, such as `tun0 is down`.
@@ -257,6 +268,8 @@ pub struct Finding {
     pub targets: Vec<TargetIndex>,
     /// Whether its host is down or in maintenance. Then no incident opens, but an open one stays.
     pub is_explained: bool,
+    /// How many reasons `summary` gives, if each further one is news.
+    pub reasons: Option<u32>,
     /// What `summary` says, as fields.
     pub facts: IncidentFacts,
 }
@@ -279,6 +292,7 @@ impl Finding {
             labels: BTreeMap::new(),
             targets: Vec::new(),
             is_explained: false,
+            reasons: None,
             facts: IncidentFacts::default(),
         }
     }

@@ -5,7 +5,8 @@
 //!
 //! A slow host recovers when it has been fast again for `slow_after`. If it stays slow for twelve
 //! times `slow_after`, an hour by default, the new level becomes the usual one and the incident
-//! ends. The usual time silently follows a drift of up to 1 % a minute.
+//! ends. The usual time silently follows a drift of up to 1 % a minute. A host that is
+//! much faster for `slow_after` was slow while its time was learnt, and gets the new one.
 //!
 //! All these times stretch if the host's `interval` is above a tenth of `slow_after`.
 
@@ -78,7 +79,8 @@ pub struct RttBaseline {
     high: u16,
     /// The low bits of the last sample's sequence number.
     seq: u8,
-    /// Samples so far, while there are too few to judge.
+    /// Samples so far, while there are too few to judge. Beyond [`SLOW_SAMPLES`], it counts the
+    /// much faster ones in a row.
     learnt: u8,
     /// High samples minus the others, from 0 to [`SLOW_SAMPLES`].
     evidence: u8,
@@ -121,6 +123,12 @@ impl RttBaseline {
                 learnt => towards(self.usual, sample, learnt),
             };
             return self;
+        }
+        let is_low = policy.is_high(decode(self.usual), rtt);
+        self.learnt = if is_low { self.learnt.saturating_add(1) } else { SLOW_SAMPLES };
+        if self.learnt >= 2 * SLOW_SAMPLES {
+            self.learnt = SLOW_SAMPLES;
+            self.usual = sample;
         }
         let is_high = policy.is_high(rtt, decode(self.usual));
         if is_high {
@@ -256,6 +264,17 @@ mod tests {
     #[test]
     fn slow_first_reply_hides_no_later_rise() {
         assert!(!slow(&[(1, 900_000), (12, 9_000), (12, 30_000)]).is_empty());
+    }
+
+    #[test]
+    fn time_that_was_learnt_while_slow_yields_to_a_lasting_faster_one() {
+        let usual = |runs: &[_]| trace(runs).last().unwrap().usual().unwrap().as_micros();
+        let repaired = [(2, 2_000), (34, 3_000_000), (10, 1_200)];
+        assert!((1_190..1_210).contains(&usual(&repaired)));
+        assert!(!slow(&[&repaired[..], &[(10, 100_000)]].concat()).iter().all(|&at| at < 46));
+        let often_cached =
+            [[(20, 50_000)].as_slice(), &[(3, 1_000), (7, 50_000)].repeat(30)].concat();
+        assert_eq!(slow(&often_cached), [0; 0]);
     }
 
     #[test]

@@ -84,6 +84,14 @@ macro_rules! define_cause {
                 }
             }
 
+            /// Returns the cause with these fields, without its checks, path and wrong key.
+            pub fn of_facts(facts: &CauseFacts) -> Self {
+                match facts.kind {
+                    $(CauseKind::$kind => Self::$kind $(($(fields::$field::read(facts)),+))?,)+
+                    CauseKind::Other => Self::NoResult,
+                }
+            }
+
             /// Returns a cause of each kind, without figures or names, in the order of the table.
             pub fn examples() -> Vec<Self> {
                 let empty = CauseFacts::default();

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::output::first_line;
+use crate::output::line_for_cause;
 
 /// The longest name of a program, bytes.
 pub const MAX_PROGRAM: usize = 32;
@@ -113,11 +113,7 @@ const fn is_zero(number: &u32) -> bool {
 impl CheckFailure {
     /// Creates a failure from any bytes, of which it keeps a short line of plain text each.
     pub fn new(kind: CheckFailureKind, number: u32, program: &[u8], output: &[u8]) -> Self {
-        // A template may put a cause into JSON without quoting it, and its page must still arrive.
-        let line = |bytes, limit| {
-            let line = first_line(bytes, limit);
-            line.replace('"', "'").replace('\\', "/").into()
-        };
+        let line = |bytes, limit| line_for_cause(bytes, limit).into();
         Self { kind, number, program: line(program, MAX_PROGRAM), output: line(output, MAX_OUTPUT) }
     }
 

@@ -12,7 +12,7 @@ use std::{
 
 use crate::{
     cause::{Cause, CauseFacts, CauseKind, DeadService},
-    connection::{FailedProbe, Failure},
+    connection::{FailedProbe, Failure, FailureDetail},
     rejection::RejectionReason,
     trace::PathEnd,
 };
@@ -184,14 +184,14 @@ fn dead_services(words: &str) -> Option<Cause> {
 fn failed_probe(words: &str) -> Option<FailedProbe> {
     let mut parts = words.splitn(2, "; the last redirect led to ");
     let words = parts.next()?;
-    let redirected_to = parts.next().map(Arc::from);
+    let detail = parts.next().map(|server| FailureDetail::RedirectedTo(server.into()));
     let failure = match words.strip_prefix("HTTP status ") {
         Some(status) => Failure::Status(status.parse().ok()?),
         None => {
             (0..100).map_while(Failure::from_number).find(|failure| failure.to_string() == words)?
         }
     };
-    Some(FailedProbe { failure, redirected_to })
+    Some(FailedProbe { failure, detail })
 }
 
 fn path_end(words: &str) -> Option<PathEnd> {

@@ -1,12 +1,9 @@
-//! The outcome of a TCP or HTTP probe.
-
-mod head;
+//! The outcome of a probe that connects.
 
 use std::{fmt, net::IpAddr, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-pub use self::head::{Framing, Head, HeadReader};
 use crate::rejection::RejectionReason;
 
 /// The result of one connection.
@@ -97,21 +94,41 @@ impl ChainOwner {
 pub struct FailedProbe {
     /// What went wrong.
     pub failure: Failure,
-    /// Scheme, host and port of the last redirect, if there was one.
-    pub redirected_to: Option<Arc<str>>,
+    /// What else is known.
+    pub detail: Option<FailureDetail>,
+}
+
+/// What a probe knows beyond the kind of its failure.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FailureDetail {
+    /// Scheme, host and port of the last redirect.
+    RedirectedTo(Arc<str>),
+    /// Which step has failed and what it got, in words.
+    Answer(Arc<str>),
+}
+
+impl FailedProbe {
+    /// Creates a failure with the words of [`FailureDetail::Answer`].
+    pub fn with_answer(failure: Failure, words: &str) -> Self {
+        Self { failure, detail: Some(FailureDetail::Answer(words.into())) }
+    }
 }
 
 impl From<Failure> for FailedProbe {
     fn from(failure: Failure) -> Self {
-        Self { failure, redirected_to: None }
+        Self { failure, detail: None }
     }
 }
 
 impl fmt::Display for FailedProbe {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.redirected_to {
-            Some(server) => write!(f, "{}; the last redirect led to {server}", self.failure),
-            None => self.failure.fmt(f),
+        self.failure.fmt(f)?;
+        match &self.detail {
+            Some(FailureDetail::RedirectedTo(server)) => {
+                write!(f, "; the last redirect led to {server}")
+            }
+            Some(FailureDetail::Answer(words)) => write!(f, "; {words}"),
+            None => Ok(()),
         }
     }
 }
@@ -128,7 +145,7 @@ pub enum Failure {
     Timeout,
     /// Its answer is not HTTP/1.
     NotHttp,
-    /// Its headers exceed [`HeadReader::MOST_BYTES`].
+    /// Its headers exceed 64 KiB.
     EndlessHeaders,
     /// Its answer is not TLS.
     NotTls,
@@ -178,6 +195,20 @@ pub enum Failure {
     IntermediateMissing,
     /// Its certificate has no subject alternative name.
     NoAlternativeName,
+    /// The body matches `body_not_matches`.
+    BodyForbidden,
+    /// A step of `query_response` got something that it does not expect.
+    StepMismatch,
+    /// Its answer is not DNS.
+    NotDns,
+    /// A response code that `valid_rcodes` does not have.
+    ResponseCode,
+    /// No record of the answer matches `answer_matches`.
+    RecordMismatch,
+    /// Its answer by UDP is truncated, and it accepts no TCP connection.
+    Truncated,
+    /// DNS says that the name of a URL has no address.
+    NoSuchName,
     /// A status that `valid_status_codes` does not have. Facts hold it as their number.
     #[serde(skip)]
     Status(u16),
@@ -185,7 +216,7 @@ pub enum Failure {
 
 impl Failure {
     /// All but statuses. Their positions are saved on disk: add new ones at the end.
-    const NUMBERED: [Self; 29] = [
+    const NUMBERED: [Self; 36] = [
         Self::Refused,
         Self::Closed,
         Self::Timeout,
@@ -215,6 +246,13 @@ impl Failure {
         Self::AuthorityAsServer,
         Self::IntermediateMissing,
         Self::NoAlternativeName,
+        Self::BodyForbidden,
+        Self::StepMismatch,
+        Self::NotDns,
+        Self::ResponseCode,
+        Self::RecordMismatch,
+        Self::Truncated,
+        Self::NoSuchName,
     ];
 
     /// Encodes the failure. An HTTP status is its own number, and all other failures are below 100.
@@ -284,6 +322,13 @@ impl fmt::Display for Failure {
                 "the certificate is from an unknown authority; the server may lack its intermediate certificate"
             }
             Self::NoAlternativeName => "the certificate has no subject alternative name",
+            Self::BodyForbidden => "the body matches body_not_matches",
+            Self::StepMismatch => "the answer is not the expected one",
+            Self::NotDns => "the answer is not DNS",
+            Self::ResponseCode => "the response code is not among valid_rcodes",
+            Self::RecordMismatch => "no record matches answer_matches",
+            Self::Truncated => "the answer is truncated, and the server accepts no TCP connection",
+            Self::NoSuchName => "no such name",
             Self::Status(status) => return write!(f, "HTTP status {status}"),
         })
     }

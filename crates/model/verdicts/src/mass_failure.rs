@@ -27,6 +27,7 @@ use std::{
 use heartprobe_time::Moment;
 use probe_common::index::{InterfaceIndex, TargetIndex};
 
+pub use self::counts::MIN_HOSTS;
 use self::{
     counts::{HostCounts, Step},
     parts::Parts,

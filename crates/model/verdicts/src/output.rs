@@ -37,6 +37,12 @@ pub fn first_line(bytes: &[u8], limit: usize) -> String {
     format!("{}{CUT}", &line[..end])
 }
 
+/// Works like [`first_line`], and replaces quotes and backslashes. A template may put a cause into
+/// JSON without quoting it, and its page must still arrive.
+pub fn line_for_cause(bytes: &[u8], limit: usize) -> String {
+    first_line(bytes, limit).replace('"', "'").replace('\\', "/")
+}
+
 /// Skips the rest of a terminal's escape sequence, such as a colour. An unfinished one ends with
 /// its line.
 fn skip_sequence(chars: &mut Peekable<Chars<'_>>) {

@@ -10,14 +10,13 @@ use heartprobe_fleet::ServiceId;
 use heartprobe_live::{
     agent_restarts::{AgentRestart, AgentRestarts},
     check_failures::{KnownFailure, NoteFeed},
-    maintenance::Maintenance,
     snapshot::Live,
 };
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{agent_note::RestartPhase, check_failure::CheckFailure};
 use serde::{Deserialize, Serialize};
 
-use crate::topic::{Announcer, Topic, TopicMessage, carry};
+use crate::topic::{Announcer, Topic, TopicMessage, encode_fields};
 
 /// How many entries one message has at most, so that it stays below the size of a ballot.
 const FAILURES_PER_MESSAGE: usize = 100;
@@ -79,7 +78,7 @@ impl CarriedRestart {
 }
 
 impl Announcer for NoteFeed<'_> {
-    fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+    fn news(&mut self) -> Vec<Vec<u8>> {
         let next = || {
             let restarts = self.take_restarts(RESTARTS_PER_MESSAGE).into_iter();
             let mut check_failures = Vec::new();
@@ -95,7 +94,7 @@ impl Announcer for NoteFeed<'_> {
                 agent_restarts: restarts.map(Into::into).collect(),
             };
             let is_empty = carried.check_failures.is_empty() && carried.agent_restarts.is_empty();
-            (!is_empty).then(|| carry(maintenance, &carried))
+            (!is_empty).then(|| encode_fields(&carried))
         };
         std::iter::from_fn(next).take(MESSAGES_PER_BALLOT).collect()
     }
@@ -120,7 +119,7 @@ impl Topic for AgentNoteTopic {
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
-        let Some(carried) = message.carried::<Carried>() else {
+        let Some(carried) = message.fields::<Carried>() else {
             return Ok(false);
         };
         for (key, failure) in carried.check_failures {
@@ -157,7 +156,7 @@ mod tests {
     use crate::ballot::Ballot;
 
     fn pass(stream: &mut dyn Announcer, to: &AgentNoteTopic) {
-        for bytes in stream.news(&Maintenance::default()) {
+        for bytes in stream.news() {
             assert!(bytes.len() <= Ballot::MOST_BYTES);
             to.hear(&TopicMessage::parse(1, &bytes).unwrap()).unwrap();
         }

@@ -8,13 +8,12 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use heartprobe_live::maintenance::Maintenance;
 use serde::{Deserialize, Serialize};
 
 use super::{
     Membership,
     members::MemberSet,
-    topic::{Announcer, Topic, TopicMessage, carry},
+    topic::{Announcer, Topic, TopicMessage, encode_fields},
 };
 
 /// This many keys fit into a message.
@@ -127,12 +126,12 @@ impl EvidenceAnnouncer<'_> {
 }
 
 impl Announcer for EvidenceAnnouncer<'_> {
-    fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+    fn news(&mut self) -> Vec<Vec<u8>> {
         let mut news = Vec::new();
         for ((evidence, evidence_applies), keys) in self.take_changes() {
             news.extend(keys.chunks(MAX_KEYS).map(|keys| {
                 let carried = Carried { evidence, evidence_applies, evidence_keys: keys.to_vec() };
-                carry(maintenance, &carried)
+                encode_fields(&carried)
             }));
         }
         news
@@ -159,7 +158,7 @@ impl Topic for EvidenceBoard {
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
-        let Some(carried) = message.carried::<Carried>() else {
+        let Some(carried) = message.fields::<Carried>() else {
             return Ok(false);
         };
         let mut known = self.known();
@@ -182,7 +181,7 @@ fn evidence_is_sent_in_portions_withdrawn_and_repeated_on_a_new_stream() {
     let sender = EvidenceBoard::default();
     let receiver = EvidenceBoard::default();
     let deliver = |stream: &mut dyn Announcer| {
-        for message in stream.news(&Maintenance::default()) {
+        for message in stream.news() {
             let message = TopicMessage::parse(1, &message).unwrap();
             receiver.hear(&message).unwrap();
         }

@@ -52,7 +52,7 @@ use super::{
 };
 use crate::{
     metrics::ClusterMetrics,
-    topic::{Topic, TopicMessage},
+    topic::{self, Topic, TopicMessage},
 };
 
 /// How often each monitor tells that it lives.
@@ -304,8 +304,12 @@ impl VoteExchange {
                 announced = Some(own);
             }
             let mut news = maintenance.news(&self.maintenance, SystemTime::now());
-            for announcer in &mut announcers {
-                news.extend(announcer.news(&self.maintenance));
+            let topics = announcers.iter_mut().flat_map(|announcer| announcer.news());
+            let reads_plain_topics = self.members.borrow()[to].reads_plain_topics;
+            if reads_plain_topics {
+                news.extend(topics);
+            } else {
+                news.extend(topics.map(|message| topic::carry(message, self.maintenance.hold())));
             }
             let heard = self.broadcast().take_beats(to);
             news.extend(heard.chunks(MOST_BEATS).map(beats::encode));
@@ -383,7 +387,11 @@ impl VoteExchange {
         }
         let mut message = TopicMessage::parse(from, bytes)?;
         if let Some(fields) = &message.fields {
-            let offset = maintenance::hear(fields, &self.maintenance, SystemTime::now())?;
+            let offset = if message.is_maintenance() {
+                maintenance::hear(fields, &self.maintenance, SystemTime::now())?
+            } else {
+                maintenance::clock_offset(fields, SystemTime::now())?
+            };
             if self.members.borrow()[from].clock_offset != Some(offset) {
                 self.update(from, |member| member.clock_offset = Some(offset));
             }

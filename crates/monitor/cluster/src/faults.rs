@@ -6,14 +6,13 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_live::maintenance::Maintenance;
 use heartprobe_os::clock;
 use heartprobe_time::Moment;
 use serde::{Deserialize, Serialize};
 
 use crate::{
     Membership,
-    topic::{Announcer, Topic, TopicMessage, carry},
+    topic::{Announcer, Topic, TopicMessage, encode_fields},
 };
 
 /// How long anything must be unwatched before it is an incident.
@@ -238,7 +237,7 @@ struct FaultAnnouncer<'a> {
 }
 
 impl Announcer for FaultAnnouncer<'_> {
-    fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+    fn news(&mut self) -> Vec<Vec<u8>> {
         let now = clock::monotonic();
         // Faults without a subject come first, so they always fit.
         let mut faults = self.faults.own(now);
@@ -252,7 +251,7 @@ impl Announcer for FaultAnnouncer<'_> {
         }
         self.sent.clone_from(&faults);
         self.next_repeat = now + REPEAT;
-        vec![carry(maintenance, &Carried { faults })]
+        vec![encode_fields(&Carried { faults })]
     }
 }
 
@@ -266,7 +265,7 @@ impl Topic for Faults {
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
-        if let Some(Carried { faults }) = message.carried() {
+        if let Some(Carried { faults }) = message.fields() {
             let until = clock::monotonic() + VALID;
             self.known().peers.insert(message.from, (faults, until));
         }
@@ -309,7 +308,7 @@ mod tests {
         let receiver = Faults::default();
         let mut announcer = sender.announcer(0);
         let mut exchange = || {
-            for message in announcer.news(&Maintenance::default()) {
+            for message in announcer.news() {
                 receiver.hear(&TopicMessage::parse(1, &message).unwrap()).unwrap();
             }
             receiver.all(clock::monotonic())
@@ -332,7 +331,7 @@ mod tests {
         });
         sender.set_each(FaultSource::Discovery, groups.collect());
         sender.set(FaultSource::Notifications, Some("refused".into()));
-        let message = sender.announcer(0).news(&Maintenance::default()).remove(0);
+        let message = sender.announcer(0).news().remove(0);
         assert!(message.len() < 60_000);
         receiver.hear(&TopicMessage::parse(1, &message).unwrap()).unwrap();
         let heard = receiver.all(clock::monotonic());

@@ -1,13 +1,10 @@
 //! Spreads the oldest identity through the cluster. Topics precede the first ballot of a stream,
 //! so a monitor knows the identity of every peer whose votes it counts.
 
-use heartprobe_live::{
-    identity::{ClusterIdentity, Identity},
-    maintenance::Maintenance,
-};
+use heartprobe_live::identity::{ClusterIdentity, Identity};
 use serde::{Deserialize, Serialize};
 
-use crate::topic::{Announcer, Topic, TopicMessage, carry};
+use crate::topic::{Announcer, Topic, TopicMessage, encode_fields};
 
 #[derive(Serialize, Deserialize)]
 struct Carried {
@@ -20,12 +17,12 @@ struct IdentityAnnouncer<'a> {
 }
 
 impl Announcer for IdentityAnnouncer<'_> {
-    fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+    fn news(&mut self) -> Vec<Vec<u8>> {
         let cluster_identity = self.identity.get();
         if self.announced.replace(cluster_identity) == Some(cluster_identity) {
             return Vec::new();
         }
-        vec![carry(maintenance, &Carried { cluster_identity })]
+        vec![encode_fields(&Carried { cluster_identity })]
     }
 }
 
@@ -35,7 +32,7 @@ impl Topic for ClusterIdentity {
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
-        if let Some(Carried { cluster_identity }) = message.carried() {
+        if let Some(Carried { cluster_identity }) = message.fields() {
             self.merge(cluster_identity);
         }
         Ok(false)
@@ -54,7 +51,7 @@ fn oldest_identity_spreads_through_a_peer() {
     let mut exchange = || {
         let mut sent = 0;
         for (from, to, announcer) in &mut streams {
-            for message in announcer.news(&Maintenance::default()) {
+            for message in announcer.news() {
                 let message = TopicMessage::parse(*from, &message).unwrap();
                 monitors[*to].hear(&message).unwrap();
                 sent += 1;

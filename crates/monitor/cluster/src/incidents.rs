@@ -14,17 +14,14 @@ use std::{
 
 use futures_util::future::BoxFuture;
 use heartprobe_incident_types::{Headline, Incident};
-use heartprobe_live::{
-    incidents::{IncidentBoard, Incidents},
-    maintenance::Maintenance,
-};
+use heartprobe_live::incidents::{IncidentBoard, Incidents};
 use heartprobe_os::clock;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use super::{
     ballot::Ballot,
-    topic::{Announcer, Topic, TopicMessage, carry},
+    topic::{Announcer, Topic, TopicMessage, encode_fields},
 };
 
 /// How often all announcements are repeated: they expire at the receiver.
@@ -66,7 +63,7 @@ struct AnnouncedIncidents {
 
 impl AnnouncedIncidents {
     /// Returns the messages that are due.
-    fn news(&mut self, board: &IncidentBoard, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+    fn news(&mut self, board: &IncidentBoard) -> Vec<Vec<u8>> {
         let announcements = board.announcements();
         let current = board.current();
         let mut waiting = Vec::new();
@@ -93,7 +90,7 @@ impl AnnouncedIncidents {
             .into_iter()
             .chain(records)
             .chain(new.map(Content::Incident))
-            .map(|content| carry(maintenance, &content));
+            .map(|content| encode_fields(&content));
         messages.filter(|message| message.len() <= Ballot::MOST_BYTES).collect()
     }
 }
@@ -105,9 +102,9 @@ struct IncidentAnnouncer<'a> {
 }
 
 impl Announcer for IncidentAnnouncer<'_> {
-    fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+    fn news(&mut self) -> Vec<Vec<u8>> {
         self.changes.mark_unchanged();
-        self.announced.news(self.board, maintenance)
+        self.announced.news(self.board)
     }
 
     fn changed(&mut self) -> BoxFuture<'_, ()> {
@@ -126,7 +123,7 @@ impl Topic for IncidentBoard {
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
         // A kind or scope of a later version is ignored.
-        if let Some(heard) = message.carried::<Heard>() {
+        if let Some(heard) = message.fields::<Heard>() {
             self.hear_unannounced(&heard.unannounced.unwrap_or_default(), clock::monotonic());
             if let Some(incident) = heard.ended_incident
                 && incident.headline.is_known()
@@ -143,37 +140,30 @@ impl Topic for IncidentBoard {
 
 #[cfg(test)]
 mod tests {
-    use std::time::SystemTime;
-
     use heartprobe_live::testing::incident;
 
     use super::*;
-    use crate::maintenance;
 
     #[test]
-    fn incident_is_announced_once_in_a_message_that_older_monitors_accept() {
+    fn incident_is_announced_once() {
         let own = IncidentBoard::default();
         let other = IncidentBoard::default();
         own.publish(vec![incident("a").into()], Vec::new());
         let mut told = AnnouncedIncidents::default();
-        let decisions = Maintenance::default();
-        let news = told.news(&own, &decisions);
-        assert!(told.news(&own, &decisions).is_empty());
+        let news = told.news(&own);
+        assert!(told.news(&own).is_empty());
 
         let message = TopicMessage::parse(0, &news[0]).unwrap();
         let now = clock::monotonic();
         Topic::hear(&other, &message).unwrap();
         assert_eq!(other.peers(now), [incident("a").headline]);
-        let as_hold = maintenance::hear(&message.fields.unwrap(), &decisions, SystemTime::now());
-        assert_eq!(as_hold.unwrap(), 0);
-        assert_eq!(decisions.hold(), Maintenance::default().hold());
     }
 
     #[test]
     fn unannounced_hosts_fit_into_a_message_and_expire() {
         let keys = [u64::MAX; MAX_UNANNOUNCED];
         let other = IncidentBoard::default();
-        let message = carry(&Maintenance::default(), &Content::Unannounced(&keys));
+        let message = encode_fields(&Content::Unannounced(&keys));
         assert!(message.len() <= Ballot::MOST_BYTES);
         Topic::hear(&other, &TopicMessage::parse(0, &message).unwrap()).unwrap();
         assert!(other.is_unannounced_elsewhere(u64::MAX));
@@ -193,14 +183,12 @@ mod tests {
         let ended: Vec<_> = ended.collect();
         own.publish(Vec::new(), ended.clone());
         let mut told = AnnouncedIncidents::default();
-        let decisions = Maintenance::default();
         for expected in [BACKLOG_STEP, 5, 0] {
-            let news = told.news(&own, &decisions);
+            let news = told.news(&own);
             assert_eq!(news.len(), expected);
             for message in news {
                 let message = TopicMessage::parse(0, &message).unwrap();
                 Topic::hear(&other, &message).unwrap();
-                maintenance::hear(&message.fields.unwrap(), &decisions, SystemTime::now()).unwrap();
             }
         }
         let mut missed = Vec::new();

@@ -11,6 +11,7 @@ use std::{
 use heartprobe_live::maintenance::{
     Hold, LAST_SECOND, Maintenance, MaintenanceWindow, MaintenanceWindows,
 };
+use heartprobe_time::unix_millis;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -26,18 +27,11 @@ const CLOCK_INTERVAL: Duration = Duration::from_secs(5);
 const MIN_OFFSET: u64 = 2_000;
 
 #[derive(Serialize, Deserialize)]
-pub struct MaintenanceMessage {
+struct MaintenanceMessage {
     #[serde(flatten)]
     decision: OperatorDecision,
     /// The sender's time, ms since the Unix epoch.
     clock: i64,
-}
-
-impl MaintenanceMessage {
-    /// Returns a message that changes nothing.
-    pub fn repeating(hold: Hold, now: SystemTime) -> Self {
-        Self { decision: OperatorDecision::Actions(hold), clock: millis(now) }
-    }
 }
 
 /// What an operator has decided.
@@ -113,8 +107,17 @@ pub fn hear(
     Ok(offset)
 }
 
+/// Returns by how many seconds the clock in a message is ahead of `now`.
+///
+/// # Errors
+/// If it has none.
+pub fn clock_offset(fields: &Value, now: SystemTime) -> Result<i64, serde_json::Error> {
+    let clock = i64::deserialize(&fields["clock"])?;
+    Ok(whole_seconds(clock.saturating_sub(millis(now))))
+}
+
 fn millis(time: SystemTime) -> i64 {
-    time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64
+    unix_millis(time).cast_signed()
 }
 
 /// Rounds an offset in ms.

@@ -52,6 +52,8 @@ pub struct MemberStatus {
     pub fleet: Option<Arc<FleetDigest>>,
     /// How long a host that has died stays `up` there. Each monitor knows only its own.
     pub warm_up: Duration,
+    /// Whether it has said that it is newer than 0.11.0, and so needs no [carrier](crate::topic).
+    pub reads_plain_topics: bool,
 }
 
 impl Default for MemberStatus {
@@ -68,6 +70,7 @@ impl Default for MemberStatus {
             clock_offset: None,
             fleet: None,
             warm_up: Duration::ZERO,
+            reads_plain_topics: false,
         }
     }
 }
@@ -77,6 +80,9 @@ const STATUS: u8 = 0xff;
 
 /// The bit of a monitor that hears no majority. Such a monitor is not sound.
 const IN_MINORITY: u8 = 1 << 6;
+
+/// The bit that monitors of 0.11.0 always set, and later ones never.
+const NEEDS_CARRIER: u8 = 1 << 7;
 
 impl VotingRules {
     /// Tells whether enough monitors are heard, this one included, so that a target can be dead.
@@ -130,6 +136,7 @@ impl MemberStatus {
     pub fn end_stream(&mut self, has_closed: bool) {
         // It may regain a majority unheard, and then two monitors would lead.
         self.hears_majority = true;
+        self.reads_plain_topics = false;
         self.stream = if has_closed { VoteStream::Closed } else { VoteStream::Silent };
         self.update_live();
     }
@@ -154,7 +161,7 @@ impl MemberStatus {
     /// byte 0  255
     /// byte 1  1 if it is sound, else 0
     /// byte 2  the reasons why not: a bit for each, the first of `Unfit::ALL` is the lowest;
-    ///         bit 6: it hears no majority; bits 5 and 7: ignored, because 0.11.0 always sets them
+    ///         bit 6: it hears no majority; bits 5 and 7: set only by 0.11.0
     /// byte 3… the digest of its fleet
     /// ```
     pub fn encode(&self) -> Vec<u8> {
@@ -180,6 +187,7 @@ impl MemberStatus {
         self.hears_majority = is_fit == 1 || reasons & IN_MINORITY == 0;
         self.is_fit = is_fit == 1 || !self.hears_majority && self.reasons.is_empty();
         self.fleet = Some(fleet.into());
+        self.reads_plain_topics = reasons & NEEDS_CARRIER == 0;
         true
     }
 }

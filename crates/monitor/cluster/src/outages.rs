@@ -8,14 +8,13 @@ use std::{
 };
 
 use heartprobe_incident_types::{SharedMembers, SharedOutages};
-use heartprobe_live::maintenance::Maintenance;
 use heartprobe_os::clock;
 use heartprobe_time::Moment;
 use serde::{Deserialize, Serialize};
 
 use super::{
     ballot::Ballot,
-    topic::{Announcer, Topic, TopicMessage, carry},
+    topic::{Announcer, Topic, TopicMessage, encode_fields},
 };
 
 /// In a large fleet, the hosts that are down change all the time.
@@ -77,11 +76,11 @@ struct OutageAnnouncer<'a> {
 }
 
 impl Announcer for OutageAnnouncer<'_> {
-    fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+    fn news(&mut self) -> Vec<Vec<u8>> {
         let own = self.board.known().own.clone();
         let now = clock::monotonic();
         let sent = std::mem::replace(&mut self.sent, own.clone());
-        let encode = |outages| carry(maintenance, &Carried { outages });
+        let encode = |outages| encode_fields(&Carried { outages });
         let mut news = Vec::new();
         if !Arc::ptr_eq(&sent, &own) {
             let gone = sent.members.keys().filter(|id| !own.members.contains_key(*id));
@@ -130,7 +129,7 @@ impl Topic for OutageBoard {
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
-        if let Some(Carried { outages }) = message.carried() {
+        if let Some(Carried { outages }) = message.fields() {
             let mut known = self.known();
             let peer = known.peers.entry(message.from).or_default();
             match outages {

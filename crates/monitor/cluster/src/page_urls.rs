@@ -6,12 +6,11 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
 };
 
-use heartprobe_live::maintenance::Maintenance;
 use serde::{Deserialize, Serialize};
 
 use crate::{
     Membership,
-    topic::{Announcer, Topic, TopicMessage, carry},
+    topic::{Announcer, Topic, TopicMessage, encode_fields},
 };
 
 /// The version of this program.
@@ -65,12 +64,12 @@ impl PageUrls {
 struct UrlAnnouncer<'a>(Option<&'a OnceLock<String>>);
 
 impl Announcer for UrlAnnouncer<'_> {
-    fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+    fn news(&mut self) -> Vec<Vec<u8>> {
         let Some(page_url) = self.0.and_then(OnceLock::get).cloned() else {
             return Vec::new();
         };
         self.0 = None;
-        vec![carry(maintenance, &Carried { page_url, version: VERSION.to_owned() })]
+        vec![encode_fields(&Carried { page_url, version: VERSION.to_owned() })]
     }
 }
 
@@ -86,7 +85,7 @@ impl Topic for PageUrls {
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
         if let Some(names) = self.names.get()
-            && let Some(carried) = message.carried()
+            && let Some(carried) = message.fields()
         {
             self.peers().insert(names[message.from].clone(), carried);
         }
@@ -102,12 +101,11 @@ fn only_web_addresses_of_other_machines_are_linked() {
 
 #[test]
 fn peer_learns_the_url_and_the_version() {
-    let maintenance = Maintenance::default();
     let sender = PageUrls::default();
     sender.set_own("http://mon-1");
     let receiver = PageUrls::default();
     receiver.names.set(vec!["mon-1".into()]).unwrap();
-    let message = sender.announcer(1).news(&maintenance).remove(0);
+    let message = sender.announcer(1).news().remove(0);
     receiver.hear(&TopicMessage::parse(0, &message).unwrap()).unwrap();
     assert_eq!(receiver.version_of("mon-1").unwrap(), VERSION);
     assert_eq!(receiver.of("mon-1").unwrap(), "http://mon-1");

@@ -100,7 +100,9 @@ impl SealedStream {
     }
 }
 
-const _: () = assert!(super::ballot::Ballot::MOST_BYTES + TAG <= MAX_MESSAGE);
+const _: () = assert!(
+    super::ballot::Ballot::MOST_BYTES + super::topic::MOST_CARRIER_BYTES + TAG <= MAX_MESSAGE
+);
 
 fn builder(secret: &[u8; 32]) -> Result<Builder<'_>, snow::Error> {
     Builder::new(PROTOCOL.parse()?).prologue(PROLOGUE)?.psk(0, secret)

@@ -6,13 +6,12 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use heartprobe_live::maintenance::Maintenance;
 use heartprobe_time::Moment;
 use serde::{Deserialize, Serialize};
 
 use super::{
     Membership,
-    topic::{Announcer, Topic, TopicMessage, carry},
+    topic::{Announcer, Topic, TopicMessage, encode_fields},
 };
 
 /// This many keys fit into a message.
@@ -86,7 +85,7 @@ struct StaleAnnouncer<'a> {
 }
 
 impl Announcer for StaleAnnouncer<'_> {
-    fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+    fn news(&mut self) -> Vec<Vec<u8>> {
         let own = self.votes.known().own.clone();
         let mut news = Vec::new();
         if Arc::ptr_eq(&own, &self.sent) {
@@ -97,9 +96,8 @@ impl Announcer for StaleAnnouncer<'_> {
         {
             let keys: Vec<_> = keys.copied().collect();
             news.extend(
-                keys.chunks(MAX_KEYS).map(|keys| {
-                    carry(maintenance, &Carried { dead_hosts: keys.to_vec(), are_stale })
-                }),
+                keys.chunks(MAX_KEYS)
+                    .map(|keys| encode_fields(&Carried { dead_hosts: keys.to_vec(), are_stale })),
             );
         }
         self.sent = own;
@@ -121,7 +119,7 @@ impl Topic for StaleVotes {
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
-        if let Some(Carried { dead_hosts, are_stale }) = message.carried() {
+        if let Some(Carried { dead_hosts, are_stale }) = message.fields() {
             let mut known = self.known();
             let keys = known.peers.entry(message.from).or_default();
             for key in dead_hosts {

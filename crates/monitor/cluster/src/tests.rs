@@ -540,8 +540,15 @@ fn monitor_describes_itself() {
         is_fit: false,
         reasons: vec![Unfit::LinkDown, Unfit::BehindSchedule],
         fleet: Some(digest(&[("web", &[1, 2])]).into()),
+        reads_plain_topics: true,
         ..MemberStatus::default()
     };
+    let mut of_0_11_0 = status.encode();
+    of_0_11_0[2] |= 0b1010_0000;
+    let mut older = MemberStatus::default();
+    assert!(older.update(&of_0_11_0));
+    assert_eq!(older, MemberStatus { reads_plain_topics: false, ..status.clone() });
+
     let message = status.encode();
     assert!(MemberStatus::is_in(&message));
     let mut heard = MemberStatus::default();

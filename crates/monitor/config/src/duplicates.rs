@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt, hash::BuildHasher as _, net::IpAddr};
 
 use foldhash::{HashMap, HashSet, quality::RandomState};
-use heartprobe_fleet::{Class, HttpQuery, Identity};
+use heartprobe_fleet::{Class, Identity, Query};
 use heartprobe_yaml::{
     Node,
     problem::{Path, Place, Problems},
@@ -11,19 +11,26 @@ use heartprobe_yaml::{
 
 use super::ConfiguredTarget;
 
-/// Lengthens the name of each URL whose digest equals that of an earlier one.
+/// Lengthens the names of all URLs that share a digest. If one kept the short name, their histories
+/// would depend on their order.
 pub(super) fn rename_urls(targets: &mut [ConfiguredTarget], classes: &[Class]) {
+    let page_of =
+        |target: &ConfiguredTarget| classes[target.class.get()].query.as_ref().map(Query::page);
     let mut pages = HashMap::default();
-    for target in targets {
-        if let Some(query) = &classes[target.class.get()].http
-            && let Some(name) = &mut target.name
+    let mut shared = HashSet::default();
+    for target in &*targets {
+        if let (Some(page), Some(name)) = (page_of(target), &target.name)
+            && *pages.entry(name).or_insert(page.path()) != page.path()
         {
-            let first = *pages.entry(name.clone()).or_insert(&query.path);
-            if *first != query.path
-                && let Some(longer) = query.page().longer_name(name)
-            {
-                *name = longer.into();
-            }
+            shared.insert(name.clone());
+        }
+    }
+    for target in targets {
+        if let (Some(page), Some(name)) = (page_of(target), &mut target.name)
+            && shared.contains(name)
+            && let Some(longer) = page.longer_name(name)
+        {
+            *name = longer.into();
         }
     }
 }
@@ -40,8 +47,8 @@ pub(super) fn find_targets(
     let key = |&number: &u32| {
         let target = &targets[number as usize];
         // One server can have several paths and virtual hosts.
-        let query = classes[target.class.get()].http.as_ref();
-        let page = query.map(HttpQuery::page);
+        let query = classes[target.class.get()].query.as_ref();
+        let page = query.map(Query::page);
         (target.host.id(), (target.port, page), number)
     };
     order.sort_unstable_by(|a, b| key(a).cmp(&key(b)));

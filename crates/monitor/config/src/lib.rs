@@ -11,6 +11,7 @@ mod cluster;
 mod dns_sd;
 mod duplicates;
 mod file_sd;
+pub mod fit;
 mod groups;
 mod http_sd;
 pub mod incidents;
@@ -176,7 +177,7 @@ pub fn parse(
     let has_lists = !sources.is_empty();
     parents::check(&table.targets, &table.classes, &groups, has_lists, problems);
     let for_features = TopLevel { node: &node, folder, groups: &groups };
-    Some(Config {
+    let config = Config {
         transmit: TransmitConfig::read(&top, xdp),
         xdp,
         interfaces: top.interfaces.given().map(read_interfaces),
@@ -195,7 +196,12 @@ pub fn parse(
         labels: table.labels.into_sets(),
         targets: table.targets,
         sources,
-    })
+    };
+    // After an error the fleet may lack the targets that a rule means.
+    if problems.len() == 0 {
+        fit::check(&config, &Field::top(&node, folder, problems));
+    }
+    Some(config)
 }
 
 /// Reads `groups` with the settings of `defaults`.

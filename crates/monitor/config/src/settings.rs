@@ -4,8 +4,8 @@ pub(crate) mod values;
 
 use std::{net::IpAddr, ops::RangeInclusive, sync::Arc, time::Duration};
 
-use heartprobe_fleet::{BeatsFrom, Class, ExpectedService, Probe, TlsHandle};
-use heartprobe_probes::{settings as probe_config, settings::HttpSettings};
+use heartprobe_fleet::{BeatsFrom, Class, DnsQuery, ExpectedService, Probe, Step, TlsHandle};
+use heartprobe_probes::settings::{self as probe_config, HttpSettings, QuerySettings};
 use heartprobe_values::{
     duration::show,
     egress::{AddressFamily, Egress},
@@ -36,7 +36,7 @@ const LATE_TIMES: RangeInclusive<Duration> = Duration::from_micros(1)..=Probe::H
 const INCIDENT_DELAYS: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_hours(24);
 const MTUS: RangeInclusive<u32> = *mtu::SIZES.start() as u32..=*mtu::SIZES.end() as u32;
 
-/// The longest default timeout of `http` and `tls`. A server takes longer than a ping.
+/// The longest default timeout of a query. A server takes longer than a ping.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Where a value was set. Of two origins, the more specific one is greater.
@@ -132,7 +132,9 @@ settings! {
     dead_after: u32 = |field| field.number_in(2..=1000),
     up_after: u32 = |field| field.number_in(1..=100),
     port: u16 = |field| field.port(),
-    http: HttpSettings = probe_config::read,
+    http: HttpSettings = probe_config::read_http,
+    dns: DnsQuery = probe_config::read_dns,
+    query_response: Arc<[Step]> = probe_config::read_steps,
     tls_config: TlsHandle = probe_config::read_tls,
     address_family: AddressFamily = |field| field.word(AddressFamily::WORDS),
     source_address: Option<IpAddr> = |field| or_off(field, values::source_address),
@@ -168,7 +170,7 @@ impl ProbeSettings {
     /// together are a problem of the more specific section.
     pub(super) fn effective(&self, problems: &Problems) -> (Class, Option<u16>) {
         let default = Class::default();
-        let probe = self.probe.or(default.probe);
+        let probe = self.queries().refine(self.probe.or(default.probe));
         let interval = self.interval.or(default.interval);
         let is_request = probe.measures_server();
         let timeout = if is_request { interval.min(REQUEST_TIMEOUT) } else { default.timeout };
@@ -235,11 +237,13 @@ impl ProbeSettings {
         self.services.value.as_ref().is_some_and(|services| !services.is_empty())
     }
 
-    /// Returns the settings of `probe: http` or `probe: tls`.
-    pub(super) fn http(&self) -> HttpSettings {
-        match self.probe.value {
-            Some(Probe::Tls) => HttpSettings::for_handshake(self.tls_config.value.clone()),
-            _ => self.http.value.clone().unwrap_or_default(),
+    /// Returns what probes ask of a server.
+    pub(super) fn queries(&self) -> QuerySettings {
+        QuerySettings {
+            http: self.http.value.clone(),
+            dns: self.dns.value.clone(),
+            steps: self.query_response.value.clone(),
+            tls: self.tls_config.value.clone(),
         }
     }
 
@@ -301,7 +305,7 @@ impl ProbeSettings {
             Probe::Heartprobe => Some(self.port.or(REFLECTOR_PORT)),
             Probe::Icmp => Some(icmp::PORT),
             Probe::Stamp => Some(own.unwrap_or(STAMP_PORT)),
-            Probe::Tcp | Probe::Tls | Probe::Http => own,
+            Probe::Tcp | Probe::Dialogue | Probe::Tls | Probe::Http | Probe::Dns => own,
         }
     }
 
@@ -312,13 +316,19 @@ impl ProbeSettings {
             let origin = origin.filter(|origin| origin.rank >= self.probe_rank().max(1));
             blame(origin, None, what, problems);
         };
-        if probe != Probe::Http {
-            let what = "has no effect without probe: http; add that, or remove it";
-            refuse(self.http.origin(), what);
-        }
-        if probe != Probe::Tls {
-            let what = "has no effect without probe: tls; for HTTPS, write it under http";
-            refuse(self.tls_config.origin(), what);
+        for misfit in self.queries().misfits(probe) {
+            let origin = match misfit.key {
+                "http" => self.http.origin(),
+                "dns" => self.dns.origin(),
+                "query_response" => self.query_response.origin(),
+                "tls_config" => self.tls_config.origin(),
+                _ => self.probe.origin(),
+            };
+            if misfit.is_unused {
+                refuse(origin, misfit.what);
+            } else {
+                blame(origin, None, misfit.what, problems);
+            }
         }
         if self.mtu.or(None).is_some() && !has_mtu(probe) {
             refuse(self.mtu.origin(), "needs probe: heartprobe or icmp; remove it");
@@ -342,7 +352,7 @@ impl ProbeSettings {
         if class.timeout > class.probe.max_timeout() {
             let max = show(class.probe.max_timeout());
             let what = format!(
-                "timeout {timeout} needs probe: tcp, tls or http; make it {max} or less for other probes"
+                "timeout {timeout} needs probe: tcp, tls, http or dns; make it {max} or less for other probes"
             );
             blame(self.timeout.origin(), self.probe.origin(), &what, problems);
         } else if class.timeout > class.interval {

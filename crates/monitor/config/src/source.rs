@@ -105,6 +105,11 @@ impl TargetSource {
         let found = glob::glob(&pattern.to_string_lossy()).map_err(io::Error::other)?;
         let files = found.map(|file| file.map_err(io::Error::from));
         let mut files = files.collect::<io::Result<Vec<_>>>()?;
+        // As in a shell. Editors, Ansible and macOS leave hidden files that end like the list.
+        let is_hidden = |file: &path::Path| {
+            file.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
+        };
+        files.retain(|file| is_hidden(pattern) || !is_hidden(file));
         files.sort();
         Ok(files)
     }

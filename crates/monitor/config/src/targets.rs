@@ -4,10 +4,11 @@ use std::{collections::hash_map::Entry, path::PathBuf, sync::Arc};
 
 use foldhash::HashMap;
 use heartprobe_fleet::{
-    Class, HttpQuery, LabelSet, LabelSets, MOST_CLASSES, Probe, TargetId, relabel::RelabelRule,
+    Class, DnsQuery, LabelSet, LabelSets, MOST_CLASSES, Probe, Query, TargetId,
+    relabel::RelabelRule,
 };
 use heartprobe_http::redact;
-use heartprobe_probes::settings::HttpSettings;
+use heartprobe_probes::settings::QuerySettings;
 use heartprobe_values::{
     address, address::AddressKind, egress::AddressFamily, host_name, is_invisible, length, url,
     url::ProbeUrl,
@@ -66,10 +67,10 @@ pub(super) struct Targets<'a> {
 pub(super) struct Effective {
     class: Class,
     port: Option<u16>,
-    http: HttpSettings,
+    queries: QuerySettings,
     parents: Vec<Parent>,
     /// The class for each list of parents that the templates have given, and each request.
-    numbers: HashMap<(Vec<TargetId>, Option<HttpQuery>), ClassIndex>,
+    numbers: HashMap<(Vec<TargetId>, Option<Query>), ClassIndex>,
 }
 
 /// A target, or a network of them, as a source writes it.
@@ -270,8 +271,7 @@ impl Targets<'_> {
                 return Err(ItemError::Wrong(what));
             }
             let Some(port) = own_port.or(port) else {
-                let is_tls = self.classes[class.get()].probe == Probe::Tls;
-                let probe = if is_tls { "tls" } else { "tcp" };
+                let probe = self.classes[class.get()].probe.name();
                 let what = format!(
                     "{text} has no port, which probe: {probe} needs; write it after a colon, or as port: beside probe: {probe}"
                 );
@@ -288,7 +288,7 @@ impl Targets<'_> {
             };
             // Relabel rules often name a target by its address, which all its virtual hosts share.
             if let Some(virtual_host) = item.virtual_host
-                && self.classes[class.get()].http.is_some()
+                && self.classes[class.get()].query.as_ref().is_some_and(Query::has_virtual_hosts)
                 && item.name.is_none_or(|name| item.is_listed && name == item.text)
             {
                 target.name = Some(format!("{virtual_host}@{}", target.show()).into());
@@ -332,35 +332,34 @@ impl Targets<'_> {
                 Effective {
                     class: Class { group: self.group, ..class },
                     port,
-                    http: settings.http(),
+                    queries: settings.queries(),
                     parents: settings.parents().to_vec(),
                     numbers: HashMap::default(),
                 }
             }),
         };
-        let http = match effective.class.probe {
-            probe if probe == Probe::Http || probe == Probe::Tls && url.is_none() => {
-                let query = effective.http.query(url);
-                Some(query.map_err(|error| ItemError::Wrong(error.to_string()))?)
+        let probe = effective.class.probe;
+        if url.is_some() && probe != Probe::Http {
+            let what = address::parse(item.text).err().map_or_default(String::from);
+            return Err(ItemError::Wrong(format!("{what}, or probe: http")));
+        }
+        let query = effective.queries.query(probe, url);
+        let query = query.map_err(|error| ItemError::Wrong(error.to_string()))?;
+        let query = match (query, item.virtual_host) {
+            (Some(query), Some(host)) if query.has_virtual_hosts() => {
+                Some(query.with_host(check_virtual_host(host)?))
             }
-            _ if url.is_some() => {
-                let what = address::parse(item.text).err().map_or_default(String::from);
-                return Err(ItemError::Wrong(format!("{what}, or probe: http")));
-            }
-            _ => None,
-        };
-        let http = match (http, item.virtual_host) {
-            (Some(query), Some(host)) => Some(query.with_host(check_virtual_host(host)?)),
-            (None, Some(_)) if !item.is_listed => {
+            (_, Some(_)) if !item.is_listed => {
                 let what = "host has no effect without probe: http or tls; add one, or remove it";
                 return Err(ItemError::Wrong(what.into()));
             }
-            (http, _) => http,
+            (query, _) => query,
         };
         // The scheme of a URL implies its port.
         let port = effective.port.filter(|_| url.is_none());
-        let request = http.as_ref().filter(|query| !query.is_handshake_only);
-        let port = port.or(request.map(HttpQuery::usual_port));
+        // A DNS probe without its name is an error already.
+        let usual = (probe == Probe::Dns).then_some(DnsQuery::PORT);
+        let port = port.or(query.as_ref().map_or(usual, Query::usual_port));
         let label = |name: &str| {
             rules
                 .labels
@@ -377,12 +376,12 @@ impl Targets<'_> {
         let parents = effective.parents.iter().filter_map(|parent| {
             parent.resolve(label).filter(|id| matches!(parent, Parent::Fixed(_)) || !is_itself(id))
         });
-        let number = match effective.numbers.entry((parents.collect(), http)) {
+        let number = match effective.numbers.entry((parents.collect(), query)) {
             Entry::Occupied(known) => *known.get(),
             Entry::Vacant(new) => {
                 let class = Class {
                     parents: new.key().0.as_slice().into(),
-                    http: new.key().1.clone(),
+                    query: new.key().1.clone(),
                     ..effective.class.clone()
                 };
                 *new.insert(self.class_numbers.find_or_add(self.classes, class)?)
@@ -473,12 +472,14 @@ impl ClassNumbers {
 
 #[cfg(test)]
 mod tests {
+    use heartprobe_fleet::HttpQuery;
+
     use super::*;
 
     #[test]
     fn virtual_hosts_keep_their_numbers_up_to_the_limit() {
         let class = |site: usize| Class {
-            http: Some(HttpQuery::default().with_host(&format!("site-{site}.test"))),
+            query: Some(Query::Http(HttpQuery::default()).with_host(&format!("site-{site}.test"))),
             ..Class::default()
         };
         let mut numbers = ClassNumbers::default();

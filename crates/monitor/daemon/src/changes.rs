@@ -145,7 +145,6 @@ impl Daemon {
                     self.discovery.report_lists(problems);
                     self.discovery.has_refused_lists = plan.has_refused_lists;
                 }
-                self.discovery.log_parent_problems(mem::take(&mut plan.parent_problems));
                 self.progress = Progress::Ready(Box::new(plan), cause);
             }
             (Err(refusal), ChangeReason::Config(settings)) => {
@@ -221,11 +220,16 @@ impl Daemon {
                 self.progress = Progress::Settling(answer, report);
                 Ok(())
             }
-            ChangeReason::Names => self.apply_stage(stage, routes).await,
+            ChangeReason::Names => {
+                self.apply_stage(stage, routes).await?;
+                self.warnings.update(&self.fleet);
+                Ok(())
+            }
             ChangeReason::Sources | ChangeReason::Share => {
                 changes.add_discovered(plan.counts);
                 self.apply_stage(stage, routes).await?;
                 self.names.follow(self.fleet.whole().host_names());
+                self.warnings.update(&self.fleet);
                 Ok(())
             }
         }

@@ -7,8 +7,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use heartprobe_config::TargetSource;
-use heartprobe_fleet::{Fleet, TargetId, UnreadList};
+use heartprobe_config::{TargetSource, fit::wrongly_empty_groups};
+use heartprobe_fleet::{Fleet, UnreadList};
 use heartprobe_metrics::{ListProblems, MonitorMetrics};
 
 use crate::{
@@ -30,8 +30,6 @@ pub(super) struct Discovery {
     metrics: Arc<MonitorMetrics>,
     /// What the log has said about lists whose targets are not in the fleet.
     list_problems: BTreeSet<String>,
-    /// What the log has said about parents that are missing.
-    parent_problems: BTreeMap<TargetId, String>,
 }
 
 impl Discovery {
@@ -53,7 +51,6 @@ impl Discovery {
             sources,
             metrics,
             list_problems: BTreeSet::new(),
-            parent_problems: BTreeMap::new(),
         }
     }
 
@@ -111,12 +108,7 @@ impl Discovery {
 
     /// Reports the groups whose sources are read and yield no target. Each is logged once.
     pub(super) fn report_empty(&self, fleet: &Fleet) {
-        let mut names = fleet.whole().empty_groups();
-        // An elastic group may be empty, or else pages.
-        for group in fleet.whole().groups.iter().filter(|group| group.min_up.is_some()) {
-            names.remove(&*group.name);
-        }
-        names.retain(|group| !fleet.is_incomplete(group));
+        let mut names = wrongly_empty_groups(fleet);
         let before = self.metrics.files.empty_groups();
         let mut empty = BTreeMap::new();
         let read: BTreeSet<_> = self.listed.lists.iter().map(|(of, _)| of.id()).collect();
@@ -138,15 +130,5 @@ impl Discovery {
             empty.insert(group.to_owned(), reason);
         }
         self.metrics.files.set_empty_groups(empty);
-    }
-
-    /// Logs each problem with a parent once. The fleet is still accepted, because discovery may add the parent later.
-    pub(super) fn log_parent_problems(&mut self, problems: BTreeMap<TargetId, String>) {
-        for (parent, problem) in &problems {
-            if !self.parent_problems.contains_key(parent) {
-                tracing::warn!("{problem}");
-            }
-        }
-        self.parent_problems = problems;
     }
 }

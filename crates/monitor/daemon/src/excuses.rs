@@ -71,7 +71,9 @@ impl ExcuseWatch {
             let interface = &network.link(index)?.name;
             let (fraction, excuse) = episode.excess(*rates.get(&index)?)?;
             let reason = match excuse {
-                Excuse::Link(name) => format!("{name} was down (carrier_changes)"),
+                Excuse::Link(name) | Excuse::Settling(name) => {
+                    format!("{name} was down (carrier_changes)")
+                }
                 &Excuse::Frames(nic) => format!(
                     "{} dropped frames ({})",
                     network.link(nic).map_or(interface, |nic| &nic.name),

@@ -59,7 +59,10 @@ impl Daemon {
                 Ok(()) = self.router.network.changed() => self.router.update_network(&mut self.monitor),
                 Some(check) = link_checks.recv() => self.router.use_link_check(&mut self.monitor, &check),
                 routes = self.router.hops.ready() => self.use_routes(routes?).await?,
-                Ok(()) = self.names.changed() => self.due.names = true,
+                Ok(()) = self.names.changed() => {
+                    self.due.names = true;
+                    self.monitor.set_vanished_names(self.names.vanished());
+                }
                 Ok(()) = self.discovery.files.changed() => self.due.lists = true,
                 Ok(()) = self.share.changed() => self.due.share = true,
                 plan = self.planner.ready() => self.finish_plan(plan?),
@@ -67,7 +70,6 @@ impl Daemon {
                 loaded = loading::loaded(&mut self.loading) => self.router.use_programs(&mut self.monitor, loaded).await?,
                 _ = again.tick() => {
                     self.router.update_engines(&mut self.monitor).await;
-                    self.monitor.set_vanished_names(self.names.vanished());
                     self.scale().await?;
                     // The state is saved from the fleet that readers see.
                     if self.monitor.live.observed.probers.is_ready() && self.monitor.live.fleet.load().unread.is_empty() {

@@ -6,7 +6,7 @@
 //! target or loses its last, or the numbers have run out.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     net::IpAddr,
     sync::Arc,
     time::{Duration, Instant},
@@ -18,8 +18,12 @@ use heartprobe_fleet::{Fleet, Target};
 use heartprobe_kernel::HopMap;
 use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_live::{events::Event, snapshot::Live};
-use heartprobe_net::network::{Link, NeighbourUpdate, Netlink, Network, Sources};
-use heartprobe_os::supervisor::{self, Duty};
+use heartprobe_net::network::{Link, Neighbour, NeighbourUpdate, Netlink, Network, Sources};
+use heartprobe_os::{
+    clock,
+    supervisor::{self, Duty},
+};
+use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::verdict::State;
 use probe_common::{
     index::{HopIndex, InterfaceIndex, TargetIndex},
@@ -42,6 +46,9 @@ use super::{
 
 /// How often neighbours are checked, a few each time.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// How many neighbours of each link are asked at the start. One answer is enough.
+const ASKED_AT_START: usize = 3;
 
 /// A fleet whose next hops are to be found.
 pub struct RouteRequest {
@@ -102,6 +109,7 @@ impl HopFinder {
             last: None,
             uses_raw_frames: false,
             has_logged_diversion: false,
+            started: clock::monotonic().saturating_sub(nanos(Neighbour::CLOCK_TICK)),
         };
         let runtime = Builder::new_current_thread().enable_time().build()?;
         let run = move || supervisor::block_on(&runtime, thread.run(inbox, found));
@@ -164,6 +172,8 @@ struct HopThread {
     uses_raw_frames: bool,
     /// Whether the log has said that raw frames cannot reach some targets.
     has_logged_diversion: bool,
+    /// When the thread started, less the error of a neighbour's age.
+    started: Moment,
 }
 
 impl HopThread {
@@ -178,6 +188,7 @@ impl HopThread {
                 // Known neighbours first: then the first pings can already be sent by the kernel.
                 biased;
                 Some(update) = self.neighbours.recv() => {
+                    self.note_answers(&update);
                     self.on_link.update(&update);
                     self.hops.update_neighbours(update, |number, hop| set(&mut self.map, number, hop));
                 }
@@ -190,6 +201,32 @@ impl HopThread {
                     if found.send(self.find(&request).await).is_err() {
                         return;
                     }
+                }
+            }
+        }
+    }
+
+    /// Tells the probers by which links neighbours have answered.
+    ///
+    /// An answer from before the start proves nothing, because the kernel keeps its entries through
+    /// a short loss of the carrier. A few such neighbours of each link are asked again.
+    fn note_answers(&self, update: &NeighbourUpdate) {
+        let neighbours = match update {
+            NeighbourUpdate::All(all) => all,
+            NeighbourUpdate::One(one) => std::slice::from_ref(one),
+        };
+        let now = clock::monotonic();
+        let mut asked = BTreeMap::<_, usize>::new();
+        for neighbour in neighbours {
+            let Some(age) = neighbour.answered else { continue };
+            let at = now.saturating_sub(age.as_nanos() as u64);
+            if at >= self.started {
+                self.live.observed.link_replies.note(neighbour.interface, at);
+            } else if matches!(update, NeighbourUpdate::All(_)) && !neighbour.is_static {
+                let count = asked.entry(neighbour.interface).or_default();
+                if *count < ASKED_AT_START {
+                    *count += 1;
+                    self.netlink.check(neighbour.interface, neighbour.address);
                 }
             }
         }

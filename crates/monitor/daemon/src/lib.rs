@@ -5,6 +5,7 @@
 
 mod changes;
 mod choice;
+mod config_warnings;
 mod crash_loop;
 mod discovery;
 mod excuses;
@@ -34,7 +35,7 @@ use std::{
 
 use anyhow::Context;
 use heartprobe_cluster::Membership;
-use heartprobe_config::{Config, EngineChoice, add_listed};
+use heartprobe_config::{Config, EngineChoice, add_listed, fit::FleetChecks};
 use heartprobe_feature::{FeatureConfig, Features};
 use heartprobe_fleet::{Capacity, Detail, Fleet, NameHolders, Stage, plan};
 use heartprobe_incidents::text::Locale;
@@ -43,7 +44,9 @@ use heartprobe_live::exposition::Exporter;
 use heartprobe_metrics::MonitorMetrics;
 use heartprobe_net::{network, network::NetworkFollower, resolve};
 use heartprobe_os::memory;
-use heartprobe_pipeline::{BeatOptions, Monitor, OwnShare, PingOptions, SavedState};
+use heartprobe_pipeline::{
+    BeatOptions, Monitor, OwnShare, PingOptions, RemovedVerdicts, SavedState,
+};
 use heartprobe_rows::{received::Source, table::Table};
 use heartprobe_storage::Saver;
 pub use heartprobe_web::ReloadRequest;
@@ -53,6 +56,7 @@ use tokio::sync::watch;
 
 use self::{
     changes::{Due, Progress},
+    config_warnings::ConfigWarnings,
     discovery::Discovery,
     hop_finder::{FleetRoutes, HopFinder},
     hops::Hops,
@@ -85,6 +89,7 @@ pub struct Daemon {
     cluster_keys: Option<watch::Sender<[Key; 2]>>,
     due: Due,
     discovery: Discovery,
+    warnings: ConfigWarnings,
     detail: Option<Detail>,
     progress: Progress,
     names: resolve::NameFollower,
@@ -98,6 +103,7 @@ pub struct Daemon {
     adoption: Adoption,
     /// The state of the last run. It is kept while discovery sources are unread, because their targets still need it.
     earlier: Option<Arc<SavedState>>,
+    removed: RemovedVerdicts,
     /// They save the identity, the start times and maintenance until they are dropped.
     savers: Vec<Arc<Saver>>,
     features: Features,
@@ -219,6 +225,8 @@ impl Daemon {
         let NetworkFollower { network, neighbours, netlink } = network::follow().await;
         let hops = HopFinder::start(hops, hop_map, neighbours, netlink, monitor.live.clone())
             .context("starting the thread that finds next hops")?;
+        let warnings = ConfigWarnings::start(FleetChecks::of(&config), monitor.metrics.clone())
+            .context("starting the thread that checks the configuration")?;
         let mut daemon = Self {
             path,
             monitor,
@@ -241,6 +249,7 @@ impl Daemon {
                 ..Due::default()
             },
             discovery,
+            warnings,
             detail: config.detail,
             progress: Progress::default(),
             names: resolve::NameFollower::start(),
@@ -250,6 +259,7 @@ impl Daemon {
             scale: Scale::new(&config.transmit),
             adoption,
             earlier: None,
+            removed: RemovedVerdicts::default(),
             savers: vec![identity.into()],
             features,
             feature_config,
@@ -296,7 +306,7 @@ impl Daemon {
             let routes = self.router.hops.ready().await?;
             self.apply_stage(stage, routes).await?;
         }
-        self.discovery.log_parent_problems(self.fleet.parent_problems());
+        self.warnings.update(&self.fleet);
         self.names.follow(self.fleet.whole().host_names());
         self.monitor.metrics.set_reload_result(None);
         let targets = self.fleet.len();
@@ -347,6 +357,7 @@ impl Daemon {
         if let Some(earlier) = &self.earlier {
             earlier.restore_late(&self.monitor, &old, &stage);
         }
+        self.removed.follow(&self.monitor.live, &stage);
         self.discovery.report_unread(&old, &self.fleet);
         self.discovery.holders.follow(&self.fleet);
         log_ambiguous_names(&old, &self.fleet);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use heartprobe_engine::descriptor_limit;
-use heartprobe_fleet::Fleet;
+use heartprobe_fleet::{Fleet, Query};
 use heartprobe_net::network::{Conntrack, NeighbourTable, Network};
 use heartprobe_rows::neighbours::{capacity, entries_per_host};
 use probe_common::index::InterfaceIndex;
@@ -15,6 +15,9 @@ const CONNTRACK_TIMEOUT: f64 = 30.0;
 
 /// How long it keeps a TCP connection after its reset, s.
 const CONNTRACK_CLOSED: f64 = 10.0;
+
+/// How long it keeps one that both sides have closed, s.
+const CONNTRACK_TIME_WAIT: f64 = 120.0;
 
 /// The load of a fleet.
 #[derive(Debug, Default)]
@@ -62,10 +65,13 @@ impl FleetLoad {
             if class.probe.is_connection() {
                 load.connections += rate * class.timeout.as_secs_f64();
             }
-            load.flows += if class.probe.is_connection() {
-                rate * CONNTRACK_CLOSED
-            } else {
-                count * (class.ping_rate() * CONNTRACK_TIMEOUT).min(paths.into())
+            load.flows += match &class.query {
+                Some(Query::Dns(query)) if !query.is_tcp => rate * CONNTRACK_TIMEOUT,
+                Some(Query::Dialogue(dialogue)) if dialogue.tls.is_none() => {
+                    rate * CONNTRACK_TIME_WAIT
+                }
+                _ if class.probe.is_connection() => rate * CONNTRACK_CLOSED,
+                _ => count * (class.ping_rate() * CONNTRACK_TIMEOUT).min(paths.into()),
             };
             // The rates decide on raw frames, which carry neither of these.
             let rate =

@@ -17,6 +17,9 @@ const FILE: StateFile = StateFile {
     loss: "the windows that are still readable continue, and hosts of any others are alerted",
 };
 
+/// Release 0.11.0 has saved in this field when the window of a silence was to end.
+const OBSOLETE_FIELD: &str = "outage";
+
 /// How often the windows are checked for changes that no request waits for, such as those of peers.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -84,7 +87,9 @@ fn parse(text: &str) -> (Vec<MaintenanceWindow>, Option<String>) {
             Ok(window) => {
                 let known = serde_json::to_value(&window).unwrap_or_default();
                 let mut keys = item.as_object().into_iter().flat_map(|item| item.keys());
-                if let Some(key) = keys.find(|key| known.get(key).is_none()) {
+                if let Some(key) =
+                    keys.find(|&key| known.get(key).is_none() && key != OBSOLETE_FIELD)
+                {
                     fault.get_or_insert_with(|| format!("the field {key:?} is of another version"));
                 }
                 windows.push(window);
@@ -126,7 +131,6 @@ mod tests {
             plan: None,
             list: None,
             author: None,
-            outage: None,
         }
     }
 
@@ -164,6 +168,14 @@ mod tests {
         maintenance.add(window("b"));
         assert_eq!(maintenance.save_error().await, None);
         assert_eq!(read(&storage.join(FILE.name)).len(), 2);
+    }
+
+    #[test]
+    fn silence_of_0_11_0_continues_as_a_window() {
+        let mut stored = serde_json::to_value(window("a")).unwrap();
+        stored["outage"] = serde_json::json!({"hosts": 4, "is_silence": true, "services": []});
+        let (windows, fault) = parse(&format!("[{stored}]"));
+        assert_eq!((windows.len(), fault), (1, None));
     }
 
     #[tokio::test]

@@ -1,4 +1,8 @@
 //! Saves which discovered host [holds each name](heartprobe_fleet::NameHolders), for the next run.
+//!
+//! Each monitor remembers that by itself, and one with an empty storage folder takes the first
+//! listed host. With more than 50,000 targets, a namesake that appears while the monitor is stopped
+//! can take the name, unless the old host is a parent.
 
 use std::{io, path::Path, sync::Arc, time::Duration};
 

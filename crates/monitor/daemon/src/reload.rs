@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::Context;
 use heartprobe_config::{
-    self as config, Beats, ClusterConfig, Config, TargetSource, section::Section,
+    self as config, Beats, ClusterConfig, Config, TargetSource, fit::FleetChecks, section::Section,
 };
 use heartprobe_feature::FeatureConfig;
 use heartprobe_fleet::{Adopted, Detail, Stage};
@@ -92,7 +92,7 @@ pub(super) struct NewSettings {
     pub(super) sources: Vec<Arc<TargetSource>>,
     features: FeatureConfig,
     incidents: Arc<IncidentSettings>,
-
+    checks: FleetChecks,
     maintenance: MaintenanceWindows,
     /// Who waits for the result.
     pub(super) answer: Option<ReloadRequest>,
@@ -117,7 +117,7 @@ impl NewSettings {
             sources: config.sources.clone(),
             features: super::feature_config(config),
             incidents: config.incidents.clone(),
-
+            checks: FleetChecks::of(config),
             maintenance: config.maintenance.clone(),
             answer,
         }
@@ -147,9 +147,12 @@ impl Daemon {
             Err(error) => tracing::error!("reload failed, configuration unchanged: {error:#}"),
         }
         notify(&[NotifyState::Ready]);
-        if let Some(answer) = answer {
+        match (result, answer) {
+            (Ok(report), Some(answer)) => self.warnings.answer(&self.fleet, report, answer),
+            (Ok(_), None) => self.warnings.update(&self.fleet),
             // The client may have gone.
-            let _ = answer.send(result.map_err(|error| format!("{error:#}")));
+            (Err(error), Some(answer)) => drop(answer.send(Err(format!("{error:#}")))),
+            (Err(_), None) => {}
         }
     }
 
@@ -172,6 +175,7 @@ impl Daemon {
         self.names.follow(self.fleet.whole().host_names());
         self.names.retry_failed();
         self.detail = new.detail;
+        self.warnings.checks = new.checks.into();
         self.discovery.follow(new.sources);
         self.discovery.report_empty(&self.fleet);
 

@@ -45,6 +45,7 @@ enum StoredDetail {
     Description(StoredText),
     Path(StoredPath),
     Text(StoredText),
+    Answer(StoredText),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -130,6 +131,7 @@ fn details(facts: &CauseFacts, words: &str) -> Vec<StoredDetail> {
         facts.details.description.as_deref().map(store).map(Detail::Description),
         path.map(Detail::Path),
         facts.details.text.as_deref().map(store).map(Detail::Text),
+        facts.details.answer.as_deref().map(store).map(Detail::Answer),
     ];
     let failed = facts.details.failed.iter().map(|name| Detail::Failed(store(name)));
     failed.chain(single.into_iter().flatten()).collect()
@@ -193,6 +195,7 @@ fn read_parts(bytes: &[u8], words: &str, facts: &mut CauseFacts) -> Option<()> {
                 }));
             }
             StoredDetail::Text(text) => facts.details.text = Some(text.text(words)?),
+            StoredDetail::Answer(text) => facts.details.answer = Some(text.text(words)?),
         }
     }
     Some(())

@@ -22,7 +22,7 @@ use heartprobe_storage::{damage::Damage, faults};
 use heartprobe_time::Moment;
 
 use super::{
-    record::{Record, decode},
+    record::{Record, decode, finished_length},
     skim::{self, Skimmed},
 };
 
@@ -159,7 +159,10 @@ impl HistoryFile {
         mut take: impl FnMut(Skimmed),
     ) -> io::Result<Option<Damage>> {
         let mut bytes = self.read()?;
-        let is_cut_off = self.is_closed && bytes.last().is_some_and(|&byte| byte != 0);
+        if !self.is_closed {
+            bytes.truncate(finished_length(&bytes));
+        }
+        let is_cut_off = bytes.last().is_some_and(|&byte| byte != 0);
         // Whether a record since the last start is lost, and whether earlier losses affect the window.
         let mut latest = 0;
         let mut has_lost = false;
@@ -203,7 +206,8 @@ impl HistoryFile {
             if !decode(&mut frame).0.is_empty() {
                 return Ok(false);
             }
-            has_content = true;
+            // A power cut can leave a new file with nothing but zeros.
+            has_content |= frame != [0];
             frame.clear();
         }
         Ok(has_content)

@@ -2,16 +2,17 @@
 
 use std::{
     collections::BTreeMap,
-    fs,
+    fs::{self, File},
     io::{self, Read as _, Write as _},
+    os::unix::fs::FileExt as _,
     path::Path,
 };
 
 use flate2::{Compression, read::DeflateDecoder, write::DeflateEncoder};
-use heartprobe_storage::{append::append_whole, damage::Damage};
+use heartprobe_storage::{append::append_durably, damage::Damage};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::record::{frame, unframe};
+use super::record::{finished_length, frame, unframe};
 
 /// The older file first. The number in a name is the format.
 const FILES: [&str; 2] = ["older.1", "newer.1"];
@@ -88,6 +89,7 @@ fn visit_frames<T: DeserializeOwned>(file: &Path, take: impl FnMut(Option<T>)) -
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         bytes => bytes?,
     };
+    bytes.truncate(finished_length(&bytes));
     // One zero can precede an entry. More of them are a block that the disk has lost.
     let mut follows_zero = false;
     let frames = bytes.split_inclusive_mut(|&byte| byte == 0).filter(|frame| {
@@ -98,10 +100,26 @@ fn visit_frames<T: DeserializeOwned>(file: &Path, take: impl FnMut(Option<T>)) -
     Ok(true)
 }
 
+/// Removes an unfinished last entry, which the next one would turn into damage.
+pub(super) fn cut_unfinished(path: &Path) -> io::Result<()> {
+    let file = match File::options().read(true).write(true).open(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        file => file?,
+    };
+    let length = file.metadata()?.len();
+    let mut end = [0; 2];
+    let is_read = file.read_exact_at(&mut end, length.saturating_sub(2)).is_ok();
+    if is_read && matches!(end, [1..=u8::MAX, 0]) {
+        return Ok(());
+    }
+    file.set_len(finished_length(&fs::read(path)?) as u64)
+}
+
 /// Appends an entry. The journal takes up to `most` bytes.
 pub(super) fn append(folder: &Path, entry: &JournalEntry, most: u64) -> io::Result<()> {
     let [older, newer] = FILES.map(|name| folder.join(name));
-    // A zero first, so that an entry that a crash cut off does not spoil the next.
+    cut_unfinished(&newer)?;
+    // A zero first, so that a damaged entry does not spoil the next.
     let mut bytes = vec![0];
     if fs::metadata(&newer).is_ok_and(|file| file.len() >= most / 2) {
         let mut last_end = None;
@@ -117,7 +135,8 @@ pub(super) fn append(folder: &Path, entry: &JournalEntry, most: u64) -> io::Resu
         fs::rename(&newer, older)?;
     }
     bytes.extend(encode(entry)?);
-    append_whole(&newer, &bytes)
+    // The open spans are replaced durably next, and then only this entry has the ended ones.
+    append_durably(&newer, &bytes)
 }
 
 impl Journal {
@@ -150,5 +169,23 @@ impl Journal {
             })?;
         }
         Ok(journal)
+    }
+}
+
+#[test]
+fn unfinished_last_entry_is_no_damage() {
+    let entry = encode(&JournalEntry::Dropped(2)).unwrap();
+    let torn = [&[0], &entry[..5]].concat();
+    for tail in [vec![0], vec![0; 100], torn.clone(), [torn, vec![0; 100]].concat()] {
+        let folder = tempfile::tempdir().unwrap();
+        let read = || {
+            let journal = Journal::visit(folder.path(), 0, drop).unwrap();
+            (journal.complete, journal.damage.len())
+        };
+        append(folder.path(), &JournalEntry::Dropped(1), u64::MAX).unwrap();
+        append_durably(&folder.path().join(FILES[1]), &tail).unwrap();
+        assert_eq!(read(), (1, 0), "{tail:?}");
+        append(folder.path(), &JournalEntry::Dropped(3), u64::MAX).unwrap();
+        assert_eq!(read(), (3, 0), "{tail:?}");
     }
 }

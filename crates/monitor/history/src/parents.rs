@@ -2,6 +2,10 @@
 //!
 //! A vote does not say why it is `unknown`, and a host's observers need not observe its parents. So only the verdicts on the whole
 //! fleet give every monitor the same answer.
+//!
+//! A known fault: the reports of two monitors can differ by up to a minute for a host that was
+//! `unknown` before its parent was `dead`. That time is downtime, but it can stay unknown where a
+//! period that was copied from another monitor begins or ends.
 
 use std::collections::HashMap;
 

@@ -287,6 +287,24 @@ pub(super) fn unframe(frame: &mut [u8]) -> Option<&[u8]> {
     (crc32fast::hash(record) == checksum).then_some(record)
 }
 
+/// Returns the length of `bytes` without an unfinished last frame. A power cut ends a file within a
+/// frame, or with zeros up to the end of a block. More zeros than that are damage, and stay.
+pub(super) fn finished_length(bytes: &[u8]) -> usize {
+    /// Two blocks, because the last write can begin in one and end in the next.
+    const MAX_ZEROS: usize = 8 << 10;
+    let end = bytes.iter().rposition(|&byte| byte != 0).map_or(0, |last| last + 1);
+    let zeros = bytes.len() - end;
+    if zeros == 1 && end > 0 || zeros > MAX_ZEROS {
+        return bytes.len();
+    }
+    let start = bytes[..end].iter().rposition(|&byte| byte == 0).map_or(0, |zero| zero + 1);
+    if zeros > 0 && unframe(&mut bytes[start..=end].to_vec()).is_some() {
+        return end + 1;
+    }
+    // An entry of a journal begins with a zero of its own.
+    bytes[..start].iter().rposition(|&byte| byte != 0).map_or(0, |last| last + 2)
+}
+
 /// Returns the records that these bytes hold, and how many are damaged. The last one may not be complete yet.
 pub fn decode(bytes: &mut [u8]) -> (Vec<Record>, usize) {
     let mut records = Vec::new();

@@ -155,3 +155,12 @@ fn with_last_time(text: &str, is_repeated: bool, time: &str) -> String {
     let last = if is_repeated { ", last" } else { "" };
     format!("{text}{last} at {time}")
 }
+
+/// A rule that acts on hosts because they are in maintenance.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MaintenanceRule {
+    /// Its name.
+    pub rule: String,
+    /// How it acts.
+    pub method: ActionMethod,
+}

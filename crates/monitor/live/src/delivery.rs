@@ -40,3 +40,40 @@ impl DeliveryState {
         }
     }
 }
+
+/// One rule's first message about an incident.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Notification {
+    /// The name of the rule.
+    pub rule: String,
+    /// How far the message has come.
+    pub state: DeliveryState,
+    /// When it was delivered, or else first attempted; `null` if no attempt is recorded.
+    pub time: Option<String>,
+}
+
+/// When an incident opened, and whom the monitor's rules have told.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Notifications {
+    /// When it opened. Prometheus can alert from then on, which the monitor does not see.
+    pub opened: String,
+    /// The messages.
+    pub messages: Vec<Notification>,
+}
+
+impl Notifications {
+    /// Returns a text such as `pager at 03:12, chat failed at 03:12`. `write` formats a time.
+    pub fn sentence(&self, write: impl Fn(&str) -> String) -> String {
+        if self.messages.is_empty() {
+            return format!("opened at {}, no message recorded", write(&self.opened));
+        }
+        let messages = self.messages.iter().map(|Notification { rule, state, time }| {
+            let time = time.as_deref().map_or_default(|time| format!(" at {}", write(time)));
+            match state {
+                DeliveryState::Delivered => format!("{rule}{time}"),
+                _ => format!("{rule} {}{time}", state.name()),
+            }
+        });
+        messages.collect::<Vec<_>>().join(", ")
+    }
+}

@@ -9,15 +9,17 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use heartprobe_fleet::{Fleet, TargetId, matchers::LabelMatchers};
+use heartprobe_fleet::{Fleet, TargetId, TargetSet, matchers::LabelMatchers};
 use heartprobe_incident_types::{Finding, FleetView, Headline, Incident, MeshFindings};
 use heartprobe_rows::key_id::KeyId;
 use probe_common::index::TargetIndex;
 use serde_json::{Map, Value};
 
 use crate::{
-    action_reports::{ActionEffect, HostAction, IncidentAction, LogPosition, TriedActions},
-    delivery::Delivery,
+    action_reports::{
+        ActionEffect, HostAction, IncidentAction, LogPosition, MaintenanceRule, TriedActions,
+    },
+    delivery::{Delivery, Notification},
     exposition::{parts::ScrapePart, text::Text},
     incidents::IncidentBoard,
 };
@@ -50,6 +52,11 @@ pub trait Extension: Debug + Send + Sync {
 
     /// Returns what has become of the messages that the feature sends about an open incident.
     fn deliveries(&self, _incident: &Incident) -> Vec<Delivery> {
+        Vec::new()
+    }
+
+    /// Returns the messages about an open or ended incident that the feature has recorded.
+    fn notifications(&self, _incident: &Incident) -> Vec<Notification> {
         Vec::new()
     }
 
@@ -99,6 +106,11 @@ pub trait Extension: Debug + Send + Sync {
         _is_wanted: &dyn Fn(&TargetId) -> bool,
         _most: usize,
     ) -> Vec<HostAction> {
+        Vec::new()
+    }
+
+    /// Returns its rules that act on some of these targets when they enter maintenance.
+    fn maintenance_rules(&self, _targets: &TargetSet, _fleet: &Fleet) -> Vec<MaintenanceRule> {
         Vec::new()
     }
 

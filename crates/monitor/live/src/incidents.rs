@@ -66,6 +66,8 @@ pub struct IncidentBoard {
     pub page_url: OnceLock<String>,
     /// Has the time zone of summaries.
     pub locale: OnceLock<Locale>,
+    /// The open incidents that are silenced.
+    pub(crate) silenced: ArcSwap<Vec<Arc<Incident>>>,
     current: watch::Sender<Arc<Incidents>>,
     scrapes: AtomicU64,
     /// Each announcement, with when it was first and last heard.
@@ -97,6 +99,16 @@ impl Incidents {
         self.open.iter().chain(self.ended()).find(|incident| incident.headline.id == id)
     }
 
+    /// Returns the id of the only open incident that begins with this text, or else the text.
+    pub fn complete_id<'a>(&'a self, start: &'a str) -> &'a str {
+        let ids = self.open.iter().map(|incident| &*incident.headline.id);
+        let mut ids = ids.filter(|id| !start.is_empty() && id.starts_with(start));
+        match (ids.next(), ids.next()) {
+            (Some(only), None) => only,
+            _ => start,
+        }
+    }
+
     /// Returns whether an ended incident is missing from the list of ended ones. If the list is full, older incidents do not
     /// count as missing, because they may be in the archive.
     fn lacks_end_of(&self, incident: &Incident) -> bool {
@@ -123,7 +135,7 @@ impl IncidentBoard {
         self.current.borrow().clone()
     }
 
-    /// Follows the opening and ending of incidents.
+    /// Follows the opening and ending of incidents and of their silences.
     pub fn follow(&self) -> watch::Receiver<Arc<Incidents>> {
         self.current.subscribe()
     }
@@ -137,10 +149,15 @@ impl IncidentBoard {
                 incident.headline.opened,
             ))
         });
+        let silenced = open.iter().filter(|incident| incident.silenced().is_some());
+        let silenced: Arc<Vec<_>> = Arc::new(silenced.cloned().collect());
+        let before = self.silenced.swap(silenced.clone());
         let scrapes = self.scrapes.load(Relaxed);
         self.current.send_if_modified(|current| {
             let current = Arc::make_mut(current);
-            let is_news = !ended.is_empty() || open.len() != current.open.len();
+            let is_news = !ended.is_empty()
+                || open.len() != current.open.len()
+                || silenced.len() != before.len();
             current.open = open;
             current.ended.extend(ended.into_iter().map(|incident| (incident, scrapes)));
             // Missed incidents arrive late.

@@ -28,6 +28,7 @@ pub mod ranking;
 pub mod readings;
 pub mod service_counts;
 pub mod shared_fleet;
+mod silences;
 pub mod snapshot;
 pub mod state_counts;
 #[cfg(any(test, feature = "testing"))]

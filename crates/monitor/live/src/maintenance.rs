@@ -8,19 +8,20 @@
 mod clock_steps;
 mod hosts;
 mod list;
-mod outage;
 mod planned;
+mod silences;
 mod window;
 
 use std::{
     collections::{HashMap, HashSet, VecDeque},
     ops::Range,
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak},
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::{Duration, SystemTime},
 };
 
 use heartprobe_fleet::{Fleet, TargetSearch, TargetSet};
 use heartprobe_storage::{Saver, disk::DISK_TIMEOUT};
+use heartprobe_time::unix_millis;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -28,7 +29,6 @@ use tokio::sync::watch;
 pub use self::{
     hosts::{Hosts, HostsError, SelectorDoubt},
     list::HostList,
-    outage::{Presence, SilencedOutage},
     planned::PlannedWork,
     window::{LAST_SECOND, MaintenanceWindow, Plan, Repeat, with_author},
 };
@@ -62,8 +62,7 @@ pub struct Hold {
 impl Hold {
     /// Returns a new decision that overrides this one, even if this one came from a clock that is ahead.
     pub fn followed_by(self, is_held: bool) -> Self {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        let now = now.unwrap_or_default().as_millis() as u64;
+        let now = unix_millis(SystemTime::now());
         let at = now.max(self.at.saturating_add(1));
         Self { at, is_held }
     }
@@ -170,7 +169,8 @@ impl Maintenance {
         }
     }
 
-    /// Returns all added windows, including ended ones, for saving and for other monitors.
+    /// Returns all added windows and silences, including ended ones, for saving and for other
+    /// monitors.
     pub fn windows(&self) -> MaintenanceWindows {
         self.now();
         self.windows.borrow().clone()
@@ -320,7 +320,6 @@ fn merge(
             if gains_author {
                 let known = Arc::make_mut(known);
                 known.author = window.author;
-                known.outage = window.outage;
                 if let Some(list) = &mut known.list {
                     list.were_silent = were_silent;
                 }
@@ -363,8 +362,9 @@ fn upcoming(
         }
         Some(one)
     };
-    let mut all: Vec<_> =
-        added.iter().chain(&**configured).filter(|window| !window.ended).filter_map(next).collect();
+    let all = added.iter().chain(&**configured);
+    let all = all.filter(|window| !window.ended && window.silenced_incident().is_none());
+    let mut all: Vec<_> = all.filter_map(next).collect();
     all.sort_by_key(|window| window.since);
     all
 }

@@ -1,9 +1,26 @@
 //! The ongoing mass failures.
 
-use std::fmt;
+use std::{
+    collections::HashMap,
+    fmt,
+    sync::{Arc, OnceLock},
+};
 
+use arc_swap::ArcSwap;
+use heartprobe_net::network::Network;
 use heartprobe_time::Moment;
 use serde::{Deserialize, Serialize};
+
+/// The monitor's paths to its hosts. The publisher updates this board.
+#[derive(Debug, Default)]
+pub struct PathBoard {
+    /// The monitor's links and routes.
+    pub network: ArcSwap<Network>,
+}
+
+/// The groups that were returning from an outage just before this run, each with when that began.
+#[derive(Debug, Default)]
+pub struct ReturningGroups(pub OnceLock<HashMap<Arc<str>, Moment>>);
 
 /// Most hosts that share something have stopped answering together. It is also saved on disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

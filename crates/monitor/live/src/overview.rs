@@ -7,6 +7,7 @@ use std::{
 };
 
 use heartprobe_fleet::{Fleet, ParentState, Service, Target};
+use heartprobe_incident_types::Incident;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
     cause::Cause, check_failure::FailedCheck, flapping::RecentOutages, verdict::State,
@@ -15,7 +16,7 @@ use probe_common::index::{RowIndex, ServiceIndex, TargetIndex};
 
 use super::{
     events::{Events, Subject},
-    maintenance::{MaintenanceWindow, Presence, TargetsInMaintenance, window_of_host},
+    maintenance::{MaintenanceWindow, TargetsInMaintenance, window_of_host},
     readings::{ServiceReading, TargetReading, cause_with_service},
     shared_fleet::JudgedFleet,
     snapshot::{Live, Snapshot},
@@ -30,6 +31,8 @@ pub struct Overview<'a> {
     pub fleet: Arc<Fleet>,
     /// The targets in maintenance.
     pub maintenance: Arc<TargetsInMaintenance>,
+    /// The open incidents that are silenced.
+    pub silenced: Arc<Vec<Arc<Incident>>>,
     /// What this monitor observes itself.
     pub own: Snapshot<'a>,
     /// Set in a sharded cluster: the verdicts on the whole fleet, and the keys of the flapping targets and services.
@@ -68,7 +71,8 @@ impl Live {
             Some((judged, _)) => (judged.fleet.clone(), self.maintenance.targets(&judged.fleet)),
         };
         self.last_whole_maintenance.store(maintenance.clone());
-        Overview { fleet, maintenance, own, shared, replaced: BTreeMap::new() }
+        let silenced = self.incidents.silenced.load_full();
+        Overview { fleet, maintenance, silenced, own, shared, replaced: BTreeMap::new() }
     }
 
     /// Returns the whole fleet.
@@ -224,14 +228,10 @@ impl Overview<'_> {
         named.find(|window| window.lists(self.fleet.key_of(target))).cloned()
     }
 
-    /// Returns what has become of the host with this key. A key does not tell its group, so no
-    /// host counts as removed while any list is unread.
-    pub fn presence(&self, key: u64) -> Presence {
-        match self.fleet.find_written_key(key).map(|host| self.verdict(host).state()) {
-            Some(state) if state.is_up() || state == State::Zombie => Presence::Alive,
-            None if self.fleet.unread.is_empty() => Presence::Removed,
-            _ => Presence::Silent,
-        }
+    /// Returns whether a host answers, if only as a zombie.
+    pub fn answers(&self, host: TargetIndex) -> bool {
+        let state = self.verdict(host).state();
+        state.is_up() || state == State::Zombie
     }
 
     /// Returns the targets that are in maintenance until they are up, in no order.

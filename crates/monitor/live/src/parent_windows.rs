@@ -5,6 +5,10 @@
 //!
 //! The cover outlasts the cut by [`GRACE`], because a switch can answer before it forwards, and its
 //! hosts return one by one.
+//!
+//! That majority leaves out the hosts that have another working parent, have a window of their own,
+//! or have long been silent. If a host died while its parent only ignored pings, a later reboot of
+//! the parent can close its page. The host pages again afterwards.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -54,6 +58,13 @@ struct Cuts {
 pub struct CutBoard(ArcSwap<Cuts>);
 
 impl CutBoard {
+    /// Takes the parents that returned just before this run, each with its key and that time.
+    pub fn restore(&self, returns: impl Iterator<Item = (u64, Moment)>) {
+        let cut = |at| Cut { last_seen: at, first_end: Some(at), is_over: true };
+        let recent = returns.map(|(key, at)| (key, cut(at))).collect();
+        self.0.store(Cuts { recent, ..Cuts::default() }.into());
+    }
+
     /// Follows the verdicts at `now`. Returns whether a cover has begun, changed or ended.
     pub fn update(&self, overview: &Overview<'_>, now: Moment) -> bool {
         let before = self.0.load();

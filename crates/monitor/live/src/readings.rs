@@ -132,7 +132,9 @@ pub fn cause_with_service(
     };
     // Votes carry no cause, and these probes also fail on an open port.
     match (cause, probe) {
-        (Cause::PortClosed, Probe::Tls | Probe::Http) => Cause::Failed(Failure::Elsewhere.into()),
+        (Cause::PortClosed, probe) if probe.measures_server() => {
+            Cause::Failed(Failure::Elsewhere.into())
+        }
         (cause, _) => cause,
     }
 }
@@ -307,7 +309,7 @@ impl<'a> TargetReading<'a> {
         live.check_failures.explain_host(cause, self.verdict.state(), fleet, self.index)
     }
 
-    /// Returns how it has last failed a TCP, TLS or HTTP probe.
+    /// Returns how it has last failed a probe that connects.
     pub fn last_failure(&self) -> Option<FailedProbe> {
         if !self.class.probe.is_connection() {
             return None;
@@ -455,7 +457,7 @@ impl<'a> TargetReading<'a> {
 
     /// Returns when the first certificate of its last handshake expires, s since the Unix epoch; `None` unless its probe uses TLS.
     pub fn certificate_expiry(&self) -> Option<u64> {
-        self.class.http.as_ref().filter(|query| query.may_use_tls())?;
+        self.class.query.as_ref().filter(|query| query.may_use_tls())?;
         self.observed().connections.certificate_expiry(self.index)
     }
 

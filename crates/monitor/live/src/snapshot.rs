@@ -20,13 +20,17 @@ use probe_common::{
 use crate::{
     causes::Causes,
     check_failures::CheckFailures,
+    delivery::{Delivery, Notification, Notifications},
     disputes::Disputes,
     events::Events,
-    extension::Extensions,
+    extension::{Extension, Extensions},
     flapping::Flapping,
     fleet_cache::FleetCache,
     identity::ClusterIdentity,
-    incidents::{IncidentBoard, report::IncidentReport},
+    incidents::{
+        IncidentBoard,
+        report::{IncidentReport, rfc3339},
+    },
     maintenance::{Maintenance, TargetsInMaintenance},
     mass_failures::MassFailure,
     shared_fleet::SharedFleet,
@@ -181,13 +185,19 @@ impl Live {
         }
     }
 
-    /// Describes an incident, with what has been tried for its hosts.
+    /// Describes an incident, with whom it has notified and what has been tried for its hosts.
     pub fn incident_report(&self, incident: &Incident) -> IncidentReport {
         let extensions = self.extensions.all();
         IncidentReport {
             tried: extensions.iter().find_map(|one| one.tried(incident, &self.incidents)),
+            notified: Some(notifications(incident, &extensions)),
             ..incident.into()
         }
+    }
+
+    /// Returns each rule's first message about an incident.
+    pub fn notifications(&self, incident: &Incident) -> Vec<Notification> {
+        notifications(incident, &self.extensions.all()).messages
     }
 
     /// Returns the summary of an incident for Prometheus, followed by what has been tried.
@@ -268,4 +278,20 @@ impl Snapshot<'_> {
         let excluded: Vec<_> = self.maintenance.keys().copied().collect();
         live.own_counter.count(&self.fleet, &live.published.verdicts, &excluded)
     }
+}
+
+fn notifications(incident: &Incident, extensions: &[Arc<dyn Extension>]) -> Notifications {
+    let recorded = extensions.iter().flat_map(|one| one.notifications(incident));
+    let mut messages: Vec<_> = recorded.collect();
+    // The record cannot tell what is owed or under way.
+    if incident.recovered.is_none() && incident.silence.is_none() {
+        let deliveries = extensions.iter().flat_map(|one| one.deliveries(incident));
+        for Delivery { state, rule } in deliveries {
+            match messages.iter_mut().find(|message| message.rule == rule) {
+                Some(message) => message.state = state,
+                None => messages.push(Notification { rule, state, time: None }),
+            }
+        }
+    }
+    Notifications { opened: rfc3339(incident.headline.opened), messages }
 }

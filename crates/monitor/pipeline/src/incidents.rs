@@ -19,6 +19,7 @@ mod obstacles;
 mod pauses;
 mod register_file;
 mod saved_paths;
+mod silences;
 mod storage;
 mod vetoes;
 mod view;
@@ -188,6 +189,7 @@ impl IncidentDriver {
         let mut seen = 0;
         let mut busy_until = Instant::now();
         let mut idle_until = Instant::now();
+        let mut windows = self.live.maintenance.follow();
         let mut pause = PauseWait::new(clock::boot_time());
         while supervisor::receive(stopped, BUSY_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
             // In a cluster, the votes of the other monitors are fresh.
@@ -198,8 +200,12 @@ impl IncidentDriver {
             }
             let sequence = self.live.whole_events().sequence();
             let began = Instant::now();
-            let is_busy = seen != sequence || self.tracker.is_waiting() || self.gray.is_restoring();
+            let is_busy = seen != sequence
+                || self.tracker.is_waiting()
+                || self.gray.is_restoring()
+                || windows.has_changed().unwrap_or(false);
             if began >= if is_busy { busy_until } else { idle_until } {
+                windows.mark_unchanged();
                 self.step();
                 let took = began.elapsed();
                 seen = sequence;
@@ -344,7 +350,10 @@ impl IncidentDriver {
             let outages = (role != Role::Unable).then(|| self.tracker.share());
             self.live.extensions.board::<OutageBoard>().set(outages.unwrap_or_default());
         }
-        board.publish(self.tracker.open(), changes.ended);
+        let open = self.tracker.open();
+        silences::log_changes(&self.live, open.iter().chain(&changes.ended));
+        board.publish(open, changes.ended);
+        silences::follow_incidents(&self.live, time);
     }
 }
 

@@ -8,8 +8,6 @@
 //! The mark does not apply in another group. If the host comes up there, the mark is cleared,
 //! unless the monitor has restarted since the move.
 
-mod silences;
-
 use std::{
     cell::LazyCell,
     collections::{BTreeMap, HashMap, HashSet},
@@ -20,17 +18,11 @@ use std::{
 
 use heartprobe_feature::worker::Worker;
 use heartprobe_fleet::Group;
-use heartprobe_live::{
-    maintenance::{MaintenanceWindow, Presence},
-    overview::Overview,
-    snapshot::Live,
-};
+use heartprobe_live::{maintenance::MaintenanceWindow, overview::Overview, snapshot::Live};
 use heartprobe_os::{clock, supervisor, threads};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
-
-use self::silences::Silences;
 
 /// How often the hosts are checked.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -43,10 +35,8 @@ pub fn start(live: Arc<Live>) -> io::Result<Worker> {
     Worker::start("known-dead", Duration::MAX, move |stopped| {
         threads::yield_to_probers();
         let mut known_dead = KnownDead::default();
-        let mut silences = Silences::default();
         while supervisor::receive(&stopped, INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
             known_dead.release(&live, clock::monotonic());
-            silences.end_recovered(&live, clock::monotonic());
         }
     })
 }
@@ -81,7 +71,9 @@ impl KnownDead {
             let were_silent = window.list.as_ref().is_some_and(|list| list.were_silent);
             for &key in window.list.iter().flat_map(|list| &list.keys) {
                 let mut is_back = false;
-                if were_silent && overview.presence(key) == Presence::Alive {
+                if were_silent
+                    && fleet.find_written_key(key).is_some_and(|host| overview.answers(host))
+                {
                     let since = answered_before.get(&key).copied().unwrap_or(now);
                     self.answering.insert(key, since);
                     is_back = now >= since + resolve_after;
@@ -170,12 +162,7 @@ fn working_groups(overview: &Overview<'_>) -> HashSet<u64> {
 mod tests {
     use std::time::SystemTime;
 
-    use heartprobe_fleet::UnreadList;
-    use heartprobe_live::{
-        maintenance::{HostList, SilencedOutage},
-        testing::sample,
-        verdicts::Verdict,
-    };
+    use heartprobe_live::{maintenance::HostList, testing::sample, verdicts::Verdict};
     use heartprobe_verdicts::cause::Cause;
     use probe_common::index::ServiceIndex;
 
@@ -227,36 +214,6 @@ mod tests {
     }
 
     #[test]
-    fn silence_ends_when_half_of_its_hosts_have_been_back_for_resolve_after() {
-        let (live, now) = all_known_dead();
-        let set = |hosts: &[u32], state| {
-            for &host in hosts {
-                let verdict = Verdict::new(state, &Cause::Answers, now);
-                live.published.verdicts.set(TargetIndex(host), verdict);
-            }
-        };
-        set(&[0, 1, 3, 4], State::Dead);
-        let plain = live.maintenance.current()[0].clone();
-        let lists = [plain.list.as_deref().unwrap()];
-        let outage = SilencedOutage::new(&lists, [].into(), &|_| Presence::Silent);
-        let author = Some("ann".to_owned());
-        live.maintenance.add(MaintenanceWindow {
-            author,
-            outage: Some(outage.into()),
-            ..(*plain).clone()
-        });
-        let mut silences = Silences::default();
-        let mut listed_after = |seconds| {
-            silences.end_recovered(&live, now + seconds * SECOND);
-            listed(&live).len()
-        };
-        set(&[0], State::Zombie);
-        assert_eq!([0, 1_000].map(&mut listed_after), [4, 4], "most hosts are still dead");
-        set(&[1], State::Zombie);
-        assert_eq!([2_000, 2_299, 2_300].map(&mut listed_after), [4, 4, 0]);
-    }
-
-    #[test]
     fn host_that_was_silent_leaves_when_it_has_answered_for_resolve_after() {
         for (were_silent, at_last) in [(true, false), (false, true)] {
             let (live, now) = all_known_dead();
@@ -275,17 +232,6 @@ mod tests {
             let steps = [(0, zombie), (200, dead), (400, zombie), (699, zombie), (700, zombie)];
             assert_eq!(steps.map(is_listed), [true, true, true, true, at_last]);
         }
-    }
-
-    #[test]
-    fn missing_host_counts_as_removed_unless_a_list_is_unread() {
-        let live = sample().live;
-        assert_eq!(live.overview().presence(7), Presence::Removed);
-        let mut fleet = (*live.whole_fleet()).clone();
-        let list = UnreadList { group: "web".into(), source: "web.json".into(), is_loading: true };
-        fleet.unread = [list].into();
-        live.fleet.store(fleet.into());
-        assert_eq!(live.overview().presence(7), Presence::Silent);
     }
 
     #[test]

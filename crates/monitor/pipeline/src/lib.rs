@@ -64,14 +64,13 @@ use self::{
     engines::ProberEngines,
     prober_command::{EngineCommand, ProberCommand},
     publisher::{Publisher, PublisherMessage},
-    unwatched::VanishedBoard,
 };
 pub use self::{
     cluster_verdicts::OwnShare,
     engines::SimulatedEngines,
     log::log_changes,
     options::{BeatOptions, PingOptions},
-    saved::{SavedCounters, SavedState, SavedVerdicts, StateFiles, StateSaver},
+    saved::{RemovedVerdicts, SavedCounters, SavedState, SavedVerdicts, StateFiles, StateSaver},
     supervision::Supervision,
 };
 
@@ -414,10 +413,9 @@ impl Monitor {
         self.command(|| ProberCommand::Interfaces(interfaces.to_vec(), checked));
     }
 
-    /// Sets the names whose targets are still pinged at an address that DNS has withdrawn.
+    /// Sets the names that DNS has no address for.
     pub fn set_vanished_names(&self, names: Arc<VanishedNames>) {
-        let board = self.live.extensions.board::<VanishedBoard>();
-        board.0.send_replace(names);
+        self.live.observed.vanished_names.store(names);
     }
 
     /// Notes frames that an interface has dropped, which may have been pongs.

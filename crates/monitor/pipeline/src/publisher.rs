@@ -153,7 +153,9 @@ impl Publisher {
                 Ok(PublisherMessage::Reports(reports)) => self.publish(reports),
                 Ok(PublisherMessage::Peer(message)) => self.receive(message),
                 Ok(PublisherMessage::Cluster(cluster)) => self.cluster = Some(cluster),
-                Ok(PublisherMessage::Network(network)) => self.suspects.set_network(network),
+                Ok(PublisherMessage::Network(network)) => {
+                    self.suspects.set_network(&self.live, network);
+                }
                 Ok(PublisherMessage::Votes(target, answer)) => {
                     // The caller may be gone.
                     let _ = answer.send(self.votes(&target));

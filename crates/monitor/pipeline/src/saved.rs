@@ -6,12 +6,14 @@
 //! | [`counters`] | counters, histograms, and the state that detects replayed beats | at shutdown, and within ten seconds of a change; the sessions of services have files of their own |
 //! | [`added`] | the targets that a large fleet has gained since then | within ten seconds of a change |
 //!
+//! [`latest`] decides what counts if a kill has left them at different ages.
+//!
 //! No write can destroy what was saved before, and each file has a checksum. The schedule needs no
 //! file: it depends only on the clock and on the order of the targets, so pings keep their rhythm.
 
 mod added;
 mod counters;
-mod recoveries;
+mod latest;
 mod saver;
 mod verdicts;
 
@@ -27,11 +29,11 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
 
-use self::recoveries::Recoveries;
+use self::latest::Latest;
 pub use self::{
     counters::SavedCounters,
     saver::{StateFiles, StateSaver},
-    verdicts::SavedVerdicts,
+    verdicts::{SavedVerdicts, removed::RemovedVerdicts},
 };
 use super::{Monitor, PublisherMessage};
 
@@ -41,7 +43,7 @@ pub struct SavedState {
     counters: Option<SavedCounters>,
     /// The end of the history. It also knows targets that were down but have no saved verdict.
     history: HistoryEnd,
-    recoveries: Recoveries,
+    latest: Latest,
 }
 
 impl SavedState {
@@ -56,27 +58,19 @@ impl SavedState {
             disk::with_timeout(move || HistoryEnd::read(&events_of_end))
         );
         let mut files = StateFiles { verdicts, counters };
-        let mut saved = Self {
-            verdicts: files.verdicts.take().flatten(),
-            counters: files.counters.take().flatten(),
-            // An unreadable history cannot be continued either, and its writer reports that.
-            history: history.unwrap_or_default(),
-            recoveries: Recoveries::default(),
-        };
-        if let Some(verdicts) = &mut saved.verdicts {
-            verdicts.add_history(events.clone()).await;
-        }
-        if let Some(silences) = saved.counters.as_ref().and_then(SavedCounters::time_of_silences) {
-            let verdicts = saved.verdicts.as_ref().map(|verdicts| verdicts.time);
-            saved.recoveries = Recoveries::read(events, silences, verdicts).await;
-        }
-        (saved, files)
+        let mut verdicts = files.verdicts.take().flatten();
+        let counters = files.counters.take().flatten();
+        // An unreadable history cannot be continued either, and its writer reports that.
+        let history = history.unwrap_or_default();
+        let latest = Latest::read(events, &history, verdicts.as_mut(), counters.as_ref()).await;
+        (Self { verdicts, counters, history, latest }, files)
     }
 
     /// Restores the state into a monitor. Call it before the first fleet is probed.
     pub fn restore(&mut self, monitor: &Monitor, fleet: &Fleet) {
         let live = &monitor.live;
         self.history.restore(live);
+        self.latest.restore_returns(live, fleet.whole(), &self.history);
         // Fails only if the publisher has stopped, which `Monitor::has_ended` reports.
         let _ = monitor
             .reports
@@ -137,7 +131,7 @@ impl SavedState {
         }
         let counters = self.counters.as_ref()?;
         let has_verdicts = self.verdicts.is_some();
-        Some(counters.restore_targets(live, fleet, has_verdicts, &self.recoveries, is_wanted))
+        Some(counters.restore_targets(live, fleet, has_verdicts, &self.latest, is_wanted))
     }
 }
 

@@ -5,7 +5,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use heartprobe_fleet::Fleet;
 use heartprobe_live::{
     maintenance::TargetsInMaintenance,
-    mass_failures::{FailureScope, MassFailure},
+    mass_failures::{FailureScope, MassFailure, PathBoard},
     snapshot::Live,
 };
 use heartprobe_net::network::Network;
@@ -42,6 +42,8 @@ pub(super) struct Suspects {
     is_searched: bool,
     /// Whether the failures of the last run are shown as they were, because hosts have not been judged again yet.
     is_restored: bool,
+    /// By index, the hosts that the last run did not take for dead, until their next verdict.
+    was_alive: Vec<bool>,
     /// When the last verdict was made.
     now: Moment,
 }
@@ -56,7 +58,8 @@ struct Surroundings {
 
 impl Suspects {
     /// Sets how hosts are reached from now on.
-    pub(super) fn set_network(&mut self, network: Arc<Network>) {
+    pub(super) fn set_network(&mut self, live: &Live, network: Arc<Network>) {
+        live.extensions.board::<PathBoard>().network.store(network.clone());
         self.is_counted &= Arc::ptr_eq(&network, &self.surroundings.network);
         self.surroundings.network = network;
     }
@@ -81,8 +84,19 @@ impl Suspects {
     }
 
     /// Goes on showing the failures of the last run, if there are any, until [`Self::end_restored`].
-    pub(super) fn restore(&mut self, live: &Live) {
+    pub(super) fn restore(&mut self, live: &Live, fleet: &Fleet) {
         self.is_restored = !live.published.mass_failures.load().is_empty();
+        let Some(new) = live.last_run.new_targets.get() else {
+            return;
+        };
+        self.was_alive = vec![false; fleet.targets.len()];
+        for (index, _) in fleet.iter() {
+            let state = live.published.verdicts.get(index).state();
+            self.was_alive[index.get()] = matches!(state, State::Pending | State::Critical);
+        }
+        for index in new.iter().filter_map(|id| fleet.find(id)) {
+            self.was_alive[index.get()] = false;
+        }
     }
 
     /// Looks for these failures in the verdicts, now that there was time to find the addresses of hosts and to judge them.
@@ -117,10 +131,17 @@ impl Suspects {
         if to == Reach::Silent {
             self.count(live, fleet);
         }
+        let was_alive = self.was_alive.get_mut(target.get()).is_some_and(std::mem::take);
         if self.is_counted
             && let Some(location) = self.surroundings.locate(fleet, target)
         {
-            self.failures.change(target, location, [reach(live, target), to], now);
+            let mut from = reach(live, target);
+            // It has fallen silent around the restart, which must not hide a mass failure.
+            if was_alive {
+                self.failures.change(target, location, [from, Reach::Answers], now);
+                from = Reach::Answers;
+            }
+            self.failures.change(target, location, [from, to], now);
             self.has_died |= state == State::Dead;
         }
         self.now = now;

@@ -27,7 +27,7 @@ use std::{
 
 use heartprobe_engine::TraceSocket;
 use heartprobe_feature::worker::Worker;
-use heartprobe_fleet::{Fleet, TargetId};
+use heartprobe_fleet::{Fleet, Query, TargetId};
 use heartprobe_live::{
     events::{Event, Subject},
     snapshot::Live,
@@ -185,7 +185,9 @@ impl Tracing {
     fn sweep(&self, fleet: &Fleet, index: TargetIndex) -> Option<(Routers, SweepEnd)> {
         let target = fleet.target(index)?;
         let class = fleet.class_of(target);
-        let address = target.address.filter(|_| class.pinged)?.into();
+        // A sweep uses TCP for DNS, and would blame a firewall that passes only UDP.
+        let is_dns_by_udp = matches!(&class.query, Some(Query::Dns(query)) if !query.is_tcp);
+        let address = target.address.filter(|_| class.pinged && !is_dns_by_udp)?.into();
         let mut socket = TraceSocket::open(index, class, address, self.settings).ok()?;
         let mut sweep = Sweep::default();
         loop {

@@ -26,7 +26,6 @@ use heartprobe_os::clock;
 use heartprobe_time::Moment;
 use heartprobe_web::api::cluster::ClusterReader as _;
 
-pub(crate) use self::stale::VanishedBoard;
 use self::{namesakes::Namesakes, renamed::RenamedHosts, stale::StaleAddresses};
 use crate::cluster::ClusterView;
 

@@ -66,9 +66,12 @@ const FILES: &[(&str, &str)] = files![
     "common.js",
     "counts.js",
     "delays.js",
+    "down.js",
+    "event-list.js",
     "events.js",
     "failures.js",
     "fleet.js",
+    "found.js",
     "heat.js",
     "hosts.js",
     "icon.svg",
@@ -124,7 +127,8 @@ fn headers() -> [(HeaderName, &'static str); 3] {
 /// A view that a feature adds to the page.
 #[derive(Clone, Copy, Debug)]
 pub struct View {
-    /// Its path. The module `NAME.js` exports its functions `load` and `show`.
+    /// Its path. The module `NAME.js` exports its functions `load` and `show`. With `search`
+    /// it adds to the search, and with `partOfHost` to the page of a host.
     pub name: &'static str,
     /// The text of its tab.
     pub title: &'static str,
@@ -193,11 +197,14 @@ pub(super) fn router<S: Clone + Send + Sync + 'static>(
     let mut router = Router::new()
         .route("/", index("fleet", "./"))
         .route("/incidents/{id}", index("incident", "../"))
+        .route("/incidents/{id}/", index("incident", "../../"))
+        .route("/targets", index("targets", "./"))
         .route("/targets/{group}/{*target}", index("targets", "../../"))
         .route("/page/{file}", get(file));
-    let own = ["targets", "services", "incidents", "maintenance", "monitor", "cluster"];
+    let own = ["services", "incidents", "events", "maintenance", "monitor", "cluster"];
     for view in own.into_iter().chain(views.iter().map(|view| view.name)) {
         router = router.route(&format!("/{view}"), index(view, "./"));
+        router = router.route(&format!("/{view}/"), index(view, "../"));
     }
     router.route_layer(from_fn(represent)).with_state(Page::new(views, access).into())
 }

@@ -56,7 +56,6 @@ fn maintenance_of(target: &str) -> MaintenanceWindow {
         plan: None,
         list: None,
         author: None,
-        outage: None,
     }
 }
 

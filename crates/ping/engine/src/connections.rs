@@ -1,5 +1,5 @@
-//! The engine for probes that connect. The prober only hands them over: TCP probes have one thread, and TLS and HTTP probes another,
-//! so that no TLS handshake delays a TCP probe, and neither delays a ping. A fleet without them starts none.
+//! The engine for probes that connect. The prober only hands them over to the threads of their
+//! [`Lane`], so that none delays a ping. A fleet without them starts no thread.
 //!
 //! Each probe in flight takes a file descriptor. When descriptors run out, the monitor closes
 //! unanswered probes early, beginning with those of dead hosts, and counts them as unsent. Hosts
@@ -8,17 +8,21 @@
 
 mod attempt;
 mod chains;
+mod datagram;
 mod dialer;
 mod elapsed;
 mod exchange;
+mod lane;
+mod load;
+mod pool;
 mod redirects;
 mod worker;
 
 use std::{io, net::SocketAddr, sync::Arc};
 
-use heartprobe_fleet::{Fleet, Probe};
+use heartprobe_fleet::Fleet;
 use heartprobe_metrics::MonitorMetrics;
-use heartprobe_net::udp::Waker;
+use heartprobe_net::{resolve::VanishedNames, udp::Waker};
 use heartprobe_os::{clock, log_limit::LogLimit};
 use heartprobe_rows::{
     Observed, engine::EndedConnection, in_flight::Departure, received::ReceiveCounters,
@@ -26,10 +30,14 @@ use heartprobe_rows::{
 use probe_common::index::TargetIndex;
 
 pub(crate) use self::attempt::refusal;
-use self::worker::{Batch, DueProbe, Recorder, Worker};
 pub use self::{
     attempt::{ConnectionRequest, ProbeOutcome},
     dialer::{Dialer, descriptor_limit},
+};
+use self::{
+    lane::Lane,
+    pool::Pool,
+    worker::{DueProbe, Recorder, Worker},
 };
 
 /// The connections of one prober.
@@ -41,8 +49,8 @@ pub struct ConnectionEngine {
     pub traffic_class: u8,
     /// Wakes the prober when connections have ended.
     pub prober: Option<Waker>,
-    /// For TCP, and for TLS and HTTP. They outlive their last class, whose probes may still be in flight.
-    workers: [Option<Worker>; 2],
+    /// By [`Lane`]. They outlive their last class, whose probes may still be in flight.
+    pools: [Pool; Lane::ALL.len()],
     log_limit: LogLimit<()>,
 }
 
@@ -58,7 +66,7 @@ impl ConnectionEngine {
             fleet: None,
             traffic_class: 0,
             prober: None,
-            workers: [None, None],
+            pools: Default::default(),
             log_limit: LogLimit::default(),
         }
     }
@@ -82,51 +90,51 @@ impl ConnectionEngine {
         let observed = self.recorder.observed.clone();
         let rows = observed.table.rows();
         let at = clock::monotonic();
-        for probe in [Probe::Tcp, Probe::Http] {
-            let is_own =
-                |target: &mut TargetIndex| match fleet.classes[rows[*target].class().get()].probe {
-                    Probe::Tls => probe == Probe::Http,
-                    other => other == probe,
-                };
-            let of_probe: Vec<_> = targets.extract_if(.., is_own).collect();
-            let traffic_class = self.traffic_class;
-            let worker = if of_probe.is_empty() { None } else { self.worker(probe) };
-            let Some(worker) = worker else {
-                unreached.extend(of_probe);
-                continue;
+        let vanished = observed.vanished_names.load();
+        for lane in Lane::ALL {
+            let is_own = |target: &mut TargetIndex| {
+                Lane::of(fleet.classes[rows[*target].class().get()].probe) == Some(lane)
             };
-            let mut probes = Vec::with_capacity(of_probe.len());
-            for target in of_probe {
+            let of_lane: Vec<_> = targets.extract_if(.., is_own).collect();
+            if of_lane.is_empty() || !self.provide_threads(lane) {
+                unreached.extend(of_lane);
+                continue;
+            }
+            let mut probes = Vec::with_capacity(of_lane.len());
+            for target in of_lane {
                 let row = &rows[target];
-                let Some((address, port)) = row.address() else {
+                let to = row.address().map(|(address, port)| SocketAddr::new(address.ip(), port));
+                let lacks_name = lacks_its_name(&fleet, target, &vanished);
+                if to.is_none() && !lacks_name {
                     unreached.push(target);
                     continue;
-                };
+                }
                 let seq = row.open();
-                let to = SocketAddr::new(address.ip(), port);
-                probes.push(DueProbe { target, seq, at, to, class: row.class() });
+                probes.push(DueProbe { target, seq, at, to, lacks_name, class: row.class() });
                 departures.push(Departure { target, seq, at, left: true });
             }
-            worker.submit(Batch { fleet: fleet.clone(), traffic_class, probes });
+            self.pools[lane as usize].submit(&fleet, self.traffic_class, probes);
         }
         unreached
     }
 
-    /// Returns the thread for a kind of probe, which is started if necessary; `None` if that fails for now.
-    fn worker(&mut self, probe: Probe) -> Option<&Worker> {
-        let worker = &mut self.workers[usize::from(probe == Probe::Http)];
-        if worker.is_none() {
-            match Worker::start(probe, self.recorder.clone(), self.prober.clone()) {
-                Ok(started) => *worker = Some(started),
+    /// Starts a thread for a lane that needs one more. Returns whether it has any.
+    fn provide_threads(&mut self, lane: Lane) -> bool {
+        let pool = &mut self.pools[lane as usize];
+        if pool.needs_thread() {
+            match Worker::start(lane, self.recorder.clone(), self.prober.clone()) {
+                Ok(started) => pool.workers.push(started),
                 Err(error) if self.log_limit.count((), clock::monotonic()).is_some() => {
                     tracing::warn!(
-                        "cannot start the thread for TCP or HTTP probes: {error}; raise TasksMax or LimitNOFILE. Until then they count as unsent, not as missed"
+                        "cannot start a thread for {}: {error}; raise TasksMax or LimitNOFILE. \
+                         Probes that cannot be made count as unsent, not as missed",
+                        lane.name()
                     );
                 }
                 Err(_) => {}
             }
         }
-        worker.as_ref()
+        !pool.workers.is_empty()
     }
 
     /// Returns the connections that have ended since the last call.
@@ -135,9 +143,18 @@ impl ConnectionEngine {
     /// If a thread has ended.
     pub(super) fn ended(&self) -> io::Result<Vec<EndedConnection>> {
         let mut ended = Vec::new();
-        for worker in self.workers.iter().flatten() {
+        for worker in self.pools.iter().flat_map(|pool| &pool.workers) {
             worker.collect(&mut ended)?;
         }
         Ok(ended)
     }
+}
+
+/// Returns whether a target fails because DNS has no address for its name.
+fn lacks_its_name(fleet: &Fleet, target: TargetIndex, vanished: &VanishedNames) -> bool {
+    let is_vanished = |name: &str| vanished.contains_key(&*name.to_ascii_lowercase());
+    !vanished.is_empty()
+        && fleet.target(target).is_some_and(|target| {
+            fleet.class_of(target).checks_names() && target.host_name().is_some_and(is_vanished)
+        })
 }

@@ -7,7 +7,7 @@ use std::{
 
 use heartprobe_fleet::Class;
 use heartprobe_net::{
-    tcp::{ConnectOptions, Connection},
+    connection::{ConnectOptions, Connection, Transport},
     udp::{Inbox, Outbox, Rejection, Socket, SocketOptions, Via},
 };
 use heartprobe_values::egress::Egress;
@@ -91,7 +91,7 @@ impl TraceSocket {
                 let options = ConnectOptions {
                     egress,
                     traffic_class: 0,
-                    is_handshake_only: true,
+                    transport: Transport::Handshake,
                     ttl: Some(ttl),
                     descriptors: i32::MAX,
                 };
@@ -109,7 +109,7 @@ impl TraceSocket {
             Sweeper::Connections { to, last, .. } => {
                 let connection = last.as_ref()?;
                 let reply = match refusal(connection, *to) {
-                    None => connection.stream().peer_addr().ok().map(|_| HopReply::Arrived),
+                    None => connection.socket().peer_addr().ok().map(|_| HopReply::Arrived),
                     Some(ConnectionResult::Failed(_)) => Some(HopReply::Arrived),
                     Some(ConnectionResult::Rejected(reason, by)) => {
                         Some(hop_reply(by?, reason, *to))

@@ -50,6 +50,8 @@ pub struct MonitorMetrics {
     ebpf_obstacle: ArcSwapOption<String>,
     /// A sentence for each interface whose missed pings are often excused.
     pub excused_pings: ArcSwap<Vec<String>>,
+    /// A sentence for each setting that does not fit the fleet.
+    pub config_warnings: ArcSwap<Vec<String>>,
     groups: CountersByGroup,
     earlier: EarlierTotals,
     registry: Registry,
@@ -87,6 +89,7 @@ impl MonitorMetrics {
             engines: ArcSwap::default(),
             ebpf_obstacle: ArcSwapOption::default(),
             excused_pings: ArcSwap::default(),
+            config_warnings: ArcSwap::default(),
             groups: CountersByGroup::default(),
             earlier: EarlierTotals::default(),
             registry,

@@ -1,6 +1,6 @@
 //! What every part of a prober may read: its targets, and the state of this machine's network.
 
-use std::{hint::black_box, net::SocketAddr, sync::Arc};
+use std::{hint::black_box, net::SocketAddr, sync::Arc, time::Duration};
 
 use heartprobe_fleet::{Class, Fleet};
 use heartprobe_metrics::MonitorMetrics;
@@ -10,6 +10,7 @@ use heartprobe_rows::{
     in_flight::PingInFlight,
     outages::{Excuse, HostPath, LocalOutages, Port},
 };
+use heartprobe_time::Moment;
 use probe_common::{
     index::{InterfaceIndex, ServiceIndex, TargetIndex},
     maps::ProbePolicy,
@@ -18,6 +19,9 @@ use probe_common::{
 };
 
 use crate::{interruptions::Interruptions, ports::Host, schedule::Schedule, share::ProberShare};
+
+/// How often the replies of other threads are read. It is shorter than any useful `timeout`.
+const REPLY_POLL: Duration = Duration::from_millis(20);
 
 /// The parts of a prober get a shared reference to it. Only the prober changes its fields.
 pub(crate) struct Context {
@@ -37,6 +41,7 @@ pub(crate) struct Context {
     /// The interface of each next hop.
     pub(crate) interfaces: Arc<[InterfaceIndex]>,
     pub(crate) outages: LocalOutages,
+    replies_polled: Moment,
     pub(crate) interruptions: Interruptions,
 }
 
@@ -58,6 +63,7 @@ impl Context {
             links: Vec::new(),
             interfaces: Arc::default(),
             outages: LocalOutages::default(),
+            replies_polled: Moment(0),
             interruptions: Interruptions::default(),
         }
     }
@@ -96,6 +102,33 @@ impl Context {
         let number = first.get().wrapping_add(self.port(row, flight).into());
         let path = self.host_path(flight.target);
         self.outages.excuse(&path, Port { is_ipv6, number }, flight.at)
+    }
+
+    /// Notes that the links of a target have carried a ping that was `sent` then, and its pong.
+    #[inline(never)]
+    pub(crate) fn note_reply(&mut self, target: TargetIndex, sent: Moment) {
+        let path = self.host_path(target);
+        self.note_reply_by(path.outgoing, sent);
+        self.note_reply_by(path.incoming, sent);
+    }
+
+    /// Notes that an interface has carried a message of this time, also for the other probers.
+    pub(crate) fn note_reply_by(&mut self, interface: InterfaceIndex, at: Moment) {
+        if self.outages.awaits_reply_by(interface, at) {
+            self.observed.link_replies.note(interface, at);
+        }
+        self.outages.note_reply(interface, at);
+    }
+
+    /// Takes the replies that other threads have seen, while a link awaits one.
+    pub(crate) fn poll_replies(&mut self, now: Moment) {
+        if !self.outages.awaits_replies(now) || now < self.replies_polled + REPLY_POLL {
+            return;
+        }
+        self.replies_polled = now;
+        for (interface, at) in self.observed.link_replies.all() {
+            self.outages.note_reply(interface, at);
+        }
     }
 
     pub(crate) fn may_have_lost(&self, row: &Row, flight: PingInFlight) -> bool {

@@ -121,7 +121,15 @@ impl Prober {
                 Outcome::Unsent
             }
             PingAnswer::None if let Some(excuse) = self.context.excuse(row, flight) => {
+                // `unknown` would page as a fault of the monitor, although its link is up. A link
+                // that keeps beginning a new trial is such a fault.
+                let stays_pending = before.state == State::Pending
+                    && matches!(excuse, Excuse::Settling(_))
+                    && !self.context.outages.has_repeated_trial();
                 self.record_excuse(flight, excuse);
+                if stays_pending {
+                    return;
+                }
                 Outcome::Unsent
             }
             PingAnswer::None => {
@@ -210,6 +218,9 @@ impl Prober {
 
     fn record_answer(&mut self, row: &Row, flight: PingInFlight, before: PingState, now: Moment) {
         let target = flight.target;
+        if self.context.outages.awaits_replies(flight.at) {
+            self.context.note_reply(target, flight.at);
+        }
         let observed = &self.context.observed;
         let class = self.context.class(row);
         let has_loss = before.missed > 0 && self.was_alive(target, before, class);

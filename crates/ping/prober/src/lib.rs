@@ -122,6 +122,10 @@ impl Prober {
     /// Sets all interfaces of this machine at `now`: pongs and beats can arrive by any of them.
     pub fn set_interfaces(&mut self, interfaces: &[Interface], now: Moment) {
         self.context.outages.set_interfaces(interfaces, now);
+        // A command that reports on its own pings shows a silent host at once, as `ping` does.
+        if self.context.observed.ping_listener.get().is_some() {
+            self.context.outages.skip_trials();
+        }
         if interfaces.iter().any(|interface| interface.is_lossy) {
             self.fitness.lose(now);
         }
@@ -175,6 +179,7 @@ impl Prober {
         self.ping(now, engine, clock)?;
 
         let now = clock.monotonic();
+        self.context.poll_replies(now);
         self.judge_opened(read.beats_until);
         self.ask_witnesses(engine, now);
         self.judge_pings(read.pongs_until, now, clock);
@@ -200,6 +205,9 @@ impl Prober {
             self.fitness.overflow(&self.context, port, now);
         }
         for &ping in &read.rejected {
+            if ping.proves_life && self.context.outages.awaits_replies(now) {
+                self.context.note_reply(ping.target, now);
+            }
             let to = address(self.context.row(ping.target));
             self.follow_ups.rejections.add(ping, to, now);
         }

@@ -1,14 +1,14 @@
-//! The settings of probes that connect, their TLS handshake, and the rules for answers and redirects. The engine opens the
-//! connections. Only [`names`] uses the network, on a thread of its own.
-//!
-//! `probe: tls` is an HTTPS probe that ends after the handshake. It shares the thread, the causes
-//! and the virtual hosts of HTTP probes.
+//! The probes that ask a server: their settings, what they send, and how they judge the answer.
+//! Each kind is a [`protocol::Protocol`]. The engine opens the connections. Only [`names`] uses
+//! the network, on a thread of its own.
 
 #![forbid(unsafe_code)]
 
-pub mod answer;
-mod body;
+pub mod dialogue;
+pub mod dns;
+pub mod http;
+pub mod kinds;
 pub mod names;
-pub mod redirect;
+pub mod protocol;
 pub mod settings;
 pub mod tls;

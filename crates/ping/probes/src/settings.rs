@@ -1,157 +1,150 @@
-//! The key `http`: the request that `probe: http` sends, and the answer that it expects. Also `tls_config` of `probe: tls`.
+//! The keys that say what a probe asks: `http`, `dns`, `query_response` and `tls_config`.
 
-use std::{fmt, ops::RangeInclusive, path, sync::Arc};
+use std::{path::Path, sync::Arc};
 
-use heartprobe_fleet::{BodyPattern, HttpQuery, RedirectTls, TlsHandle};
-use heartprobe_http::{TlsOptions, client_config};
-use heartprobe_values::{url, url::ProbeUrl};
+use heartprobe_fleet::{Dialogue, DnsQuery, Probe, Query, Step, TlsHandle};
+use heartprobe_http::client_config;
+use heartprobe_values::url::ProbeUrl;
 use heartprobe_yaml::{Field, file::load_file, keys, problem::Errors};
-use hyper::header::{HeaderName, HeaderValue};
 
-use crate::tls::{self as probe_tls, SystemTlsError};
+use crate::tls::{self, SystemTlsError};
+pub use crate::{
+    dialogue::settings::read as read_steps,
+    dns::settings::read as read_dns,
+    http::settings::{HttpSettings, load as load_http, read as read_http},
+};
 
-keys!(HttpKeys: path, scheme, headers, tls_config, valid_status_codes, follow_redirects, body_matches);
+keys!(ProbeKeys: probe, port, http, dns, query_response, tls_config);
 
-/// The value of `http`.
-#[derive(Clone, Default)]
-pub struct HttpSettings {
-    /// The request for plain HTTP.
-    plain: HttpQuery,
-    is_https: bool,
-    /// `None`: the authorities of the system.
-    tls: Option<TlsHandle>,
+/// The values of these keys, as far as they are set.
+#[derive(Clone, Debug, Default)]
+pub struct QuerySettings {
+    /// The value of `http`.
+    pub http: Option<HttpSettings>,
+    /// The value of `dns`.
+    pub dns: Option<DnsQuery>,
+    /// The value of `query_response`.
+    pub steps: Option<Arc<[Step]>>,
+    /// The value of `tls_config`.
+    pub tls: Option<TlsHandle>,
 }
 
-impl fmt::Debug for HttpSettings {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("HttpSettings").finish_non_exhaustive()
-    }
+/// A key that does not fit the probe.
+#[derive(Clone, Copy, Debug)]
+pub struct Misfit {
+    /// The key.
+    pub key: &'static str,
+    /// What is wrong, and what to do.
+    pub what: &'static str,
+    /// Whether it merely has no effect, so that it can be meant for other probes.
+    pub is_unused: bool,
 }
 
-impl HttpSettings {
-    /// Returns the settings of `probe: tls`.
-    pub fn for_handshake(tls: Option<TlsHandle>) -> Self {
-        Self {
-            plain: HttpQuery { is_handshake_only: true, ..HttpQuery::default() },
-            is_https: true,
-            tls,
-        }
+impl QuerySettings {
+    /// Returns the probe that the key `probe` stands for with these settings.
+    pub fn refine(&self, probe: Probe) -> Probe {
+        let has_steps = self.steps.as_ref().is_some_and(|steps| !steps.is_empty());
+        if probe == Probe::Tcp && has_steps { Probe::Dialogue } else { probe }
     }
 
-    /// Returns the request for a target. If that is a URL, it has its own scheme, and may have its own path.
-    pub fn query(&self, url: Option<&ProbeUrl<'_>>) -> Result<HttpQuery, SystemTlsError> {
-        let is_https = url.map_or(self.is_https, |url| url.is_https);
-        let tls = is_https.then(|| self.tls.clone().map_or_else(probe_tls::system, Ok));
-        let own = url.and_then(|url| url.path.as_deref()).map(Arc::from);
-        Ok(HttpQuery {
-            path: own.unwrap_or_else(|| self.plain.path.clone()),
-            tls: tls.transpose()?,
-            ..self.plain.clone()
+    /// Returns the query of a [refined](Self::refine) probe, for a target that may be a URL.
+    pub fn query(
+        &self,
+        probe: Probe,
+        url: Option<&ProbeUrl<'_>>,
+    ) -> Result<Option<Query>, SystemTlsError> {
+        Ok(match probe {
+            Probe::Http => Some(Query::Http(match &self.http {
+                Some(http) => http.query(url)?,
+                None => HttpSettings::default().query(url)?,
+            })),
+            Probe::Dialogue | Probe::Tls => {
+                let uses_tls = probe == Probe::Tls || self.starts_tls();
+                let tls = uses_tls.then(|| self.tls.clone().map_or_else(tls::system, Ok));
+                let steps = self.steps.clone().unwrap_or_default();
+                Some(Query::Dialogue(Dialogue { steps, tls: tls.transpose()?, host: None }))
+            }
+            Probe::Dns => self.dns.clone().map(Query::Dns),
+            Probe::Heartprobe | Probe::Icmp | Probe::Stamp | Probe::Tcp => None,
         })
     }
+
+    /// Returns the keys that do not fit a [refined](Self::refine) probe.
+    pub fn misfits(&self, probe: Probe) -> Vec<Misfit> {
+        let mut misfits = Vec::new();
+        let mut unused = |key, what| misfits.push(Misfit { key, what, is_unused: true });
+        if self.http.is_some() && probe != Probe::Http {
+            unused("http", "has no effect without probe: http; add that, or remove it");
+        }
+        if self.dns.is_some() && probe != Probe::Dns {
+            unused("dns", "has no effect without probe: dns; add that, or remove it");
+        }
+        if self.steps.is_some() && !matches!(probe, Probe::Tcp | Probe::Dialogue | Probe::Tls) {
+            let what = "has no effect without probe: tcp or tls; add one, or remove it";
+            unused("query_response", what);
+        }
+        let uses_tls = probe == Probe::Tls || probe == Probe::Dialogue && self.starts_tls();
+        if self.tls.is_some() && !uses_tls {
+            let what = "has no effect without probe: tls or a step starttls; for HTTPS, write it \
+                        under http";
+            unused("tls_config", what);
+        }
+        let mut wrong = |key, what| misfits.push(Misfit { key, what, is_unused: false });
+        if probe == Probe::Tls && self.starts_tls() {
+            let what = "probe: tls uses TLS from the first byte; for starttls, write probe: tcp";
+            wrong("query_response", what);
+        }
+        if probe == Probe::Dns && self.dns.is_none() {
+            wrong("probe", "a DNS probe needs a name to ask for; add dns: {query_name: NAME}");
+        }
+        misfits
+    }
+
+    fn starts_tls(&self) -> bool {
+        self.steps.iter().flat_map(|steps| steps.iter()).any(|step| step.starts_tls)
+    }
 }
 
-/// Reads a file that has the keys of `http`.
+/// One probe, as a file describes it.
+#[derive(Clone, Debug, Default)]
+pub struct ProbeFile {
+    /// The [refined](QuerySettings::refine) probe.
+    pub probe: Probe,
+    /// The port of targets that name none.
+    pub port: Option<u16>,
+    /// What it asks.
+    pub settings: QuerySettings,
+}
+
+/// Reads a file with the keys of a group that describe a probe which connects.
 ///
 /// # Errors
 /// All errors of the file, one on each line.
-pub fn load(file: &path::Path) -> Result<HttpSettings, Errors> {
-    let advice = "create it, or remove --http.config.file";
+pub fn load(file: &Path) -> Result<ProbeFile, Errors> {
+    let advice = "create it, or remove --probe.config.file";
     load_file(file, advice, |source, folder, problems| {
         let top = heartprobe_yaml::parse(source, problems)?;
-        read(&Field::top(&top, folder, problems))
-    })
-}
-
-/// Reads the value of `http`.
-pub fn read(field: &Field<'_>) -> Option<HttpSettings> {
-    let keys = HttpKeys::read_with(field, client_config::CREDENTIAL_KEYS)?;
-    let mut headers = read_headers(&keys.headers);
-    if let Some(credentials) = client_config::read_credentials(field) {
-        if headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("authorization")) {
-            field.report("Authorization is set twice; remove it from headers");
-        }
-        // `read_credentials` has reported what cannot be encoded.
-        let value = credentials.encode(&credentials.secret).ok()?;
-        let value = String::from_utf8_lossy(value.as_bytes()).into_owned();
-        headers.push(("Authorization".to_owned(), value));
-    }
-    let is_https = keys.scheme.word(&[("http", false), ("https", true)]);
-    let path = keys.path.parse(|path| url::check_path(path).map(|()| path.into()));
-    let options = client_config::read_tls_config(&keys.tls_config);
-    let tls = options.as_ref().and_then(|options| load_tls(&keys.tls_config, options));
-    let redirects = match (keys.follow_redirects.switch(), options.zip(tls.clone())) {
-        (Some(true), Some((options, tls))) => redirect_tls(&keys.tls_config, options, tls),
-        (Some(true), None) => keys
-            .follow_redirects
-            .accept(probe_tls::system())
-            .map(|tls| RedirectTls { same_host: tls.clone(), other_hosts: tls }),
-        _ => None,
-    };
-    let usual = HttpQuery::default();
-    Some(HttpSettings {
-        plain: HttpQuery {
-            path: path.unwrap_or(usual.path),
-            headers: headers.into(),
-            valid_statuses: read_statuses(&keys.valid_status_codes).unwrap_or(usual.valid_statuses),
-            body: keys.body_matches.parse(BodyPattern::new),
-            redirects,
-            ..usual
-        },
-        is_https: is_https.unwrap_or(keys.tls_config.is_given()),
-        tls,
-    })
-}
-
-/// Reads the value of `tls_config` for `probe: tls`.
-pub fn read_tls(field: &Field<'_>) -> Option<TlsHandle> {
-    load_tls(field, &client_config::read_tls_config(field)?)
-}
-
-fn load_tls(field: &Field<'_>, options: &TlsOptions) -> Option<TlsHandle> {
-    field.accept(probe_tls::load(options).map_err(|error| format!("{error:#}")))
-}
-
-fn redirect_tls(
-    field: &Field<'_>,
-    options: TlsOptions,
-    same_host: TlsHandle,
-) -> Option<RedirectTls> {
-    let anonymous = TlsOptions { identity: None, server_name: None, ..options };
-    Some(RedirectTls { same_host, other_hosts: load_tls(field, &anonymous)? })
-}
-
-fn read_statuses(field: &Field<'_>) -> Option<Arc<[RangeInclusive<u16>]>> {
-    let list = field.given()?.required_list("200, 401");
-    Some(list.list(|status| status.parse(statuses)).into())
-}
-
-/// Reads a status such as `401`, or a class such as `2xx`.
-fn statuses(text: &str) -> Result<RangeInclusive<u16>, String> {
-    match (text.parse::<u16>(), text.strip_suffix("xx").map(str::parse::<u16>)) {
-        (Ok(status @ 100..=999), _) => Ok(status..=status),
-        (_, Some(Ok(class @ 2..=5))) => Ok(class * 100..=class * 100 + 99),
-        _ => Err(format!(
-            "invalid status {text:?}: expected a code such as 401, or 2xx, 3xx, 4xx or 5xx"
-        )),
-    }
-}
-
-fn read_headers(field: &Field<'_>) -> Vec<(String, String)> {
-    let mut headers = Vec::new();
-    let written = field.named_values("{Host: www.example.org}");
-    for (key_place, header) in written.unwrap_or_default() {
-        // In `{X-Token:sesame}` the value belongs to the key, and messages must not repeat it.
-        if header.name().parse::<HeaderName>().is_err() {
-            let what = "invalid header name; write NAME: VALUE, with a space after the colon";
-            field.at(key_place).report(what);
-        } else if let Some(value) = header.text() {
-            if value.parse::<HeaderValue>().is_ok() {
-                headers.push((header.name().to_owned(), value.to_owned()));
-            } else {
-                header.report("the value contains control characters; write it on one line");
+        let top = Field::top(&top, folder, problems);
+        let keys = ProbeKeys::read(&top)?;
+        let settings = QuerySettings {
+            http: keys.http.given().and_then(read_http),
+            dns: keys.dns.given().and_then(read_dns),
+            steps: keys.query_response.given().and_then(read_steps),
+            tls: keys.tls_config.given().and_then(read_tls),
+        };
+        let words = Probe::WORDS.iter().copied().filter(|(_, probe)| probe.is_connection());
+        let probe = keys.probe.required("write probe: tcp, tls, http or dns")?;
+        let probe = settings.refine(probe.word(&words.collect::<Vec<_>>())?);
+        if problems.len() == 0 {
+            for misfit in settings.misfits(probe) {
+                top.key(misfit.key).report(misfit.what);
             }
         }
-    }
-    headers
+        Some(ProbeFile { probe, port: keys.port.port(), settings })
+    })
+}
+
+/// Reads the value of `tls_config` beside `probe`.
+pub fn read_tls(field: &Field<'_>) -> Option<TlsHandle> {
+    tls::load_for(field, &client_config::read_tls_config(field)?)
 }

@@ -1,4 +1,9 @@
-//! TLS for `probe: http` and `probe: tls`, whose connections the engine drives itself.
+//! TLS for probes, whose connections the engine drives itself.
+
+mod description;
+mod memory;
+mod signatures;
+mod verifier;
 
 use std::{
     net::IpAddr,
@@ -7,12 +12,11 @@ use std::{
 
 use heartprobe_fleet::TlsHandle;
 use heartprobe_http::{
-    TlsOptions, first_dns_name,
-    tls::{ExpiredRoot, LoneCertificate, NeededCertificate, OutdatedCertificate, Verifier},
-    x509,
+    TlsOptions,
+    tls::{ExpiredRoot, LoneCertificate, OutdatedCertificate},
 };
-use heartprobe_values::is_invisible;
-use heartprobe_verdicts::connection::{Certificate, CertificateChain, Failure};
+use heartprobe_verdicts::connection::{CertificateChain, Failure};
+use heartprobe_yaml::Field;
 use tokio_rustls::rustls::{
     AlertDescription, CertificateError, ClientConfig, PeerIncompatible,
     client::Resumption,
@@ -20,11 +24,7 @@ use tokio_rustls::rustls::{
 };
 pub use tokio_rustls::rustls::{ClientConnection, Error as TlsError};
 
-/// The longest subject or issuer, in characters. Both end up in labels and messages.
-const MAX_NAME: usize = 100;
-
-/// How many certificates of one server are kept.
-const MAX_CERTIFICATES: usize = 8;
+use self::verifier::CachingVerifier;
 
 /// The settings of probes without `tls_config`.
 static SYSTEM: LazyLock<Result<TlsHandle, SystemTlsError>> =
@@ -40,7 +40,7 @@ struct ProbeTls {
     for_http: Arc<ClientConfig>,
     /// It names no protocol by ALPN, because a server that speaks another one would refuse the handshake.
     for_any_protocol: Arc<ClientConfig>,
-    verifier: Arc<Verifier>,
+    verifier: Arc<CachingVerifier>,
     server_name: Option<String>,
 }
 
@@ -49,8 +49,8 @@ struct ProbeTls {
 /// # Errors
 /// If a file cannot be read, or does not hold what it should.
 pub fn load(options: &TlsOptions) -> anyhow::Result<TlsHandle> {
-    let verifier = options.probe_verifier()?;
-    let mut config = options.config(verifier.clone())?;
+    let verifier = Arc::new(CachingVerifier::new(options.probe_verifier(&signatures::ALGORITHMS)?));
+    let mut config = options.probe_config(verifier.clone())?;
     // A resumed session shows no certificate, so it would outlast its renewal and its expiry.
     config.resumption = Resumption::disabled();
     let for_any_protocol = Arc::new(config.clone());
@@ -63,6 +63,11 @@ pub fn load(options: &TlsOptions) -> anyhow::Result<TlsHandle> {
     })))
 }
 
+/// Works like [`load`], and reports an error at the `field` that has the options.
+pub(crate) fn load_for(field: &Field<'_>, options: &TlsOptions) -> Option<TlsHandle> {
+    field.accept(load(options).map_err(|error| format!("{error:#}")))
+}
+
 /// Returns the settings that trust the authorities of the system.
 ///
 /// # Errors
@@ -71,24 +76,55 @@ pub fn system() -> Result<TlsHandle, SystemTlsError> {
     SYSTEM.clone()
 }
 
-/// Begins a session with the server at `ip`. Its certificate must have the configured `server_name`, else the name in `host`, else the
-/// address.
-///
-/// # Errors
-/// If the system has no random numbers.
-pub fn begin(
-    tls: &TlsHandle,
-    host: &str,
-    ip: IpAddr,
-    is_handshake_only: bool,
-) -> Result<ClientConnection, TlsError> {
-    let tls = tls.0.downcast_ref::<ProbeTls>();
-    let tls = tls.ok_or_else(|| TlsError::General("not the settings of a probe".into()))?;
-    let name = tls.server_name.as_deref().or(host.split(':').next());
-    let name =
-        name.and_then(|name| ServerName::try_from(name.trim_end_matches('.').to_owned()).ok());
-    let config = if is_handshake_only { &tls.for_any_protocol } else { &tls.for_http };
-    ClientConnection::new(config.clone(), name.unwrap_or(ip.into()))
+/// The server of a TLS handshake.
+pub struct TlsPeer {
+    settings: Option<Arc<ProbeTls>>,
+    name: ServerName<'static>,
+    is_http: bool,
+}
+
+impl TlsPeer {
+    /// Describes the server at `ip`. Its certificate must have the configured `server_name`, else
+    /// the name in `host`, else the address.
+    pub(crate) fn new(tls: &TlsHandle, host: Option<&str>, ip: IpAddr, is_http: bool) -> Self {
+        let settings = tls.0.clone().downcast::<ProbeTls>().ok();
+        let configured = settings.as_ref().and_then(|tls| tls.server_name.as_deref());
+        let name = configured.or(host.and_then(|host| host.split(':').next()));
+        let name =
+            name.and_then(|name| ServerName::try_from(name.trim_end_matches('.').to_owned()).ok());
+        Self { name: name.unwrap_or(ip.into()), settings, is_http }
+    }
+
+    /// Begins a session.
+    ///
+    /// # Errors
+    /// If the system has no random numbers.
+    pub fn begin(&self) -> Result<ClientConnection, TlsError> {
+        let tls = self.settings.as_ref();
+        let tls = tls.ok_or_else(|| TlsError::General("not the settings of a probe".into()))?;
+        let config = if self.is_http { &tls.for_http } else { &tls.for_any_protocol };
+        let mut session = ClientConnection::new(config.clone(), self.name.clone())?;
+        session.set_buffer_limit(None);
+        Ok(session)
+    }
+
+    /// Returns the certificates that the server needs. Of a chain that was refused with `error`,
+    /// only the expiry is known, and only if that is the reason.
+    pub fn chain(
+        &self,
+        session: &ClientConnection,
+        error: Option<&TlsError>,
+    ) -> Option<CertificateChain> {
+        let expiry = match error {
+            Some(TlsError::InvalidCertificate(error)) => match error {
+                CertificateError::ExpiredContext { not_after, .. } => not_after.as_secs(),
+                CertificateError::Other(why) => why.0.downcast_ref::<ExpiredRoot>()?.not_after,
+                _ => return None,
+            },
+            _ => return self.settings.as_ref()?.verifier.describe(session.peer_certificates()?),
+        };
+        Some(CertificateChain { expiry: Some(expiry), certificates: Vec::new() })
+    }
 }
 
 /// Returns what an error says of the server.
@@ -148,47 +184,10 @@ pub fn failure(session: &ClientConnection, error: &TlsError) -> Failure {
     }
 }
 
-/// Returns the certificates that the server needs. Of a chain that was refused with `error`, only
-/// the expiry is known, and only if that is the reason.
-pub fn chain(
-    tls: &TlsHandle,
-    session: &ClientConnection,
-    error: Option<&TlsError>,
-) -> Option<CertificateChain> {
-    if let Some(TlsError::InvalidCertificate(error)) = error {
-        let expiry = match error {
-            CertificateError::ExpiredContext { not_after, .. } => not_after.as_secs(),
-            CertificateError::Other(reason) => reason.0.downcast_ref::<ExpiredRoot>()?.not_after,
-            _ => return None,
-        };
-        return Some(CertificateChain { expiry: Some(expiry), certificates: Vec::new() });
-    }
-    let verifier = &tls.0.downcast_ref::<ProbeTls>()?.verifier;
-    let sent = session.peer_certificates()?;
-    let mut certificates = verifier.describe_needed(sent, |needed| describe(needed, sent.first()?));
-    // Some authorities end all that they issue together with their own certificate, which is then
-    // the one to replace.
-    certificates.sort_by_key(|one| (one.expiry, !one.is_root, !one.is_intermediate));
-    certificates.truncate(MAX_CERTIFICATES);
-    certificates.shrink_to_fit();
-    Some(CertificateChain { expiry: Some(certificates.first()?.expiry), certificates })
-}
-
-/// Describes a certificate in the chain of the server's `own` one.
-fn describe(needed: NeededCertificate<'_>, own: &[u8]) -> Option<Certificate> {
-    let NeededCertificate { der, is_root } = needed;
-    let x509::Outline { not_before, not_after: expiry, .. } = x509::Outline::of(der)?;
-    let shown = |name: Option<String>| {
-        let name = name.unwrap_or_else(|| "unnamed".to_owned());
-        name.chars().filter(|&c| !is_invisible(c)).take(MAX_NAME).collect()
-    };
-    Some(Certificate {
-        fingerprint: x509::fingerprint(der),
-        subject: shown(x509::subject(der).or_else(|| first_dns_name(der))),
-        issuer: shown(x509::issuer(der)),
-        expiry,
-        is_intermediate: der != own,
-        is_root,
-        lifetime: expiry.checked_sub(not_before),
-    })
+#[test]
+fn probes_begin_with_the_cheapest_key_and_offer_all() {
+    use tokio_rustls::rustls::NamedGroup::{X25519, secp256r1, secp384r1};
+    let tls = system().unwrap().0.downcast::<ProbeTls>().unwrap();
+    let groups = tls.for_http.crypto_provider().kx_groups.iter().map(|group| group.name());
+    assert_eq!(groups.collect::<Vec<_>>(), [X25519, secp256r1, secp384r1]);
 }

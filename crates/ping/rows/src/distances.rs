@@ -46,9 +46,17 @@ impl Distances {
         }
     }
 
-    /// Notes that a target used to reply within `late_after`, at times that are not known.
+    /// Notes that a target used to reply within `late_after`, unless its distance is known.
     pub fn set_near(&self, target: TargetIndex) {
-        self.0[target].store(NEAR, Relaxed);
+        let _ = self.0[target].compare_exchange(UNKNOWN, NEAR, Relaxed, Relaxed);
+    }
+
+    /// Returns the shortest round-trip time of a target, ns, if that is known.
+    pub fn shortest(&self, target: TargetIndex) -> Option<u64> {
+        match self.0[target].load(Relaxed) {
+            UNKNOWN | NEAR => None,
+            shortest => Some(PackedRtt(shortest).nanos()),
+        }
     }
 
     /// Returns the round-trip time above which a reply of this target is late.

@@ -1,9 +1,9 @@
 //! The interface between a prober and its engines. It is defined here so that the prober builds without eBPF.
 
-use std::{io, net::SocketAddr, sync::Arc};
+use std::{io, net::SocketAddr};
 
 use heartprobe_time::Moment;
-use heartprobe_verdicts::connection::ConnectionResult;
+use heartprobe_verdicts::connection::{ConnectionResult, FailureDetail};
 use probe_common::{
     address::Address,
     beat::{Beat, BeatFate},
@@ -131,8 +131,8 @@ pub struct EndedConnection {
     pub at: Moment,
     /// What became of it.
     pub result: ConnectionResult,
-    /// The server of its last redirect.
-    pub redirected_to: Option<Arc<str>>,
+    /// What else is known of a failure.
+    pub detail: Option<FailureDetail>,
 }
 
 /// What a witness reports.

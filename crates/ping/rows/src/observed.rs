@@ -6,7 +6,8 @@ use std::{
     sync::{Arc, OnceLock, atomic::AtomicU64},
 };
 
-use arc_swap::ArcSwapOption;
+use arc_swap::{ArcSwap, ArcSwapOption};
+use heartprobe_net::resolve::VanishedNames;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::{
@@ -21,7 +22,7 @@ use crate::{
     findings::ConnectionFindings,
     histograms::RttHistograms,
     neighbours::SharedNeighbours,
-    outages::{ExcusedPings, HostPath, Interface, LinkHistory, LocalOutages},
+    outages::{ExcusedPings, HostPath, Interface, LinkHistory, LinkReplies, LocalOutages},
     path_quality::PathQuality,
     paths::Paths,
     probers::ProberHealth,
@@ -75,12 +76,16 @@ pub struct Observed {
     pub distances: Distances,
     /// Usual round-trip times and MTUs, which background threads measure.
     pub quality: PathQuality,
-    /// The last failures and certificates of TCP and HTTP targets.
+    /// The last failures and certificates of targets that are probed by connections.
     pub connections: ConnectionFindings,
+    /// The names of targets that DNS has no address for. The daemon sets them.
+    pub vanished_names: ArcSwap<VanishedNames>,
     /// The targets on this machine's own links.
     pub neighbours: SharedNeighbours,
     /// When each target last answered, and which failed link its route has left.
     pub link_history: LinkHistory,
+    /// The replies that end the trial of a link. The daemon adds those of neighbours.
+    pub link_replies: LinkReplies,
     /// The missed pings that outages of this machine have excused.
     pub excused: ExcusedPings,
     /// When the newest answered ping of any prober left, ns. Kept only while no link is known.
@@ -102,6 +107,7 @@ impl Observed {
     pub fn new(table: Arc<Table>, targets: usize, paths: u8) -> Self {
         Self {
             probers: ProberHealth::default(),
+            vanished_names: ArcSwap::default(),
             target_states: TargetStates::new(targets as u32),
             sessions: Sessions::new(table.rows().len() - targets, targets),
             paths: Paths::new(targets, paths),
@@ -112,6 +118,7 @@ impl Observed {
             connections: ConnectionFindings::new(targets),
             neighbours: SharedNeighbours::default(),
             link_history: LinkHistory::new(targets),
+            link_replies: LinkReplies::default(),
             excused: ExcusedPings::default(),
             last_answered: AtomicU64::new(0),
             sightings: ArcSwapOption::empty(),

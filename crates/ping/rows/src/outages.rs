@@ -7,6 +7,7 @@
 //! | cause | what it hides |
 //! | --- | --- |
 //! | an interface was down, or has just come up | the hosts that need it, unless heard since |
+//! | an interface awaits its first reply | the same, for at most a minute |
 //! | an interface lost many frames | what arrives by that interface |
 //! | the buffer of a socket was full | what arrives at the port of that socket |
 //! | the monitor was stopped, or its machine suspended | everything |
@@ -24,6 +25,7 @@ mod excuses;
 mod host_path;
 mod links;
 mod lost_frames;
+mod replies;
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -34,7 +36,8 @@ use probe_common::index::InterfaceIndex;
 pub use self::{
     excuses::{Excuse, ExcuseCounts, ExcusedPings},
     host_path::{HostPath, LinkHistory},
-    links::{Interface, SHORT},
+    links::{Interface, SHORT, TRIAL},
+    replies::LinkReplies,
 };
 use self::{
     links::{Links, TrackedLink},
@@ -78,6 +81,33 @@ impl LocalOutages {
     /// Sets the interfaces of this machine at `now`.
     pub fn set_interfaces(&mut self, interfaces: &[Interface], now: Moment) {
         self.long = self.links.set(interfaces, now).unwrap_or(self.long);
+    }
+
+    /// Returns whether a message of this time may be the first that an interface brings.
+    #[inline]
+    pub fn awaits_replies(&self, at: Moment) -> bool {
+        self.links.has_trial(at)
+    }
+
+    /// Returns whether a link with targets has begun a trial after a whole one without a reply.
+    pub fn has_repeated_trial(&self) -> bool {
+        self.links.iter().any(TrackedLink::has_repeated_trial)
+    }
+
+    /// Returns whether this interface has still to bring its first reply.
+    pub fn awaits_reply_by(&self, interface: InterfaceIndex, now: Moment) -> bool {
+        self.links.has_trial(now) && self.links.is_on_trial(interface)
+    }
+
+    /// Notes that an interface has carried a message of this time: an answered ping, its reply or a
+    /// heartbeat.
+    pub fn note_reply(&mut self, interface: InterfaceIndex, at: Moment) {
+        self.links.note_reply(interface, at);
+    }
+
+    /// Trusts the present interfaces without a reply.
+    pub fn skip_trials(&mut self) {
+        self.links.skip_trials();
     }
 
     /// Notes that messages depend on an interface, so that it is not forgotten after its removal.
@@ -144,7 +174,9 @@ impl LocalOutages {
         let may_have_lost = |since: Option<Moment>| since.is_none_or(|since| since >= sent);
         let mut needed = self.resolve(path.interfaces(), path);
         if let Some(link) = needed.find(|link| may_have_lost(link.works_since(path.heard))) {
-            return Some(Excuse::Link(link.interface.name.clone()));
+            let name = link.interface.name.clone();
+            let works = link.interface.works;
+            return Some(if works { Excuse::Settling(name) } else { Excuse::Link(name) });
         }
         let mut receivers = self.resolve([path.receiver()], path);
         if let Some(link) = receivers.find(|link| may_have_lost(link.lossless_since())) {

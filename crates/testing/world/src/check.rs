@@ -9,6 +9,7 @@ mod backoff;
 mod balancer;
 mod claims;
 mod commands;
+mod continuity;
 mod counts;
 mod deadlines;
 mod details;
@@ -22,14 +23,15 @@ mod restarts;
 mod service_rules;
 mod service_tests;
 mod settling;
+pub mod silences;
 mod tests;
 mod truth;
 mod votes;
 
 use std::fmt;
 
-pub use self::independence::Comparison;
 use self::truth::Truth;
+pub use self::{continuity::Continuity, independence::Comparison};
 use crate::{
     messages::unended,
     play::Record,
@@ -74,6 +76,10 @@ pub enum Promise {
     TrueDetails,
     /// Neither a lasting failure of one service nor an outage that has ended affects a later fault.
     Independence,
+    /// A restart of monitors only delays pages, commands and drains.
+    Continuity,
+    /// A silence holds back updates and restarts for its faults, and changes no drain.
+    QuietSilence,
     /// All alerts and actions end after the world has healed.
     AlertsEnd,
     NoPanic,
@@ -104,7 +110,9 @@ pub fn all(scenario: &Scenario, record: &Record) -> Vec<Violation> {
         return vec![Promise::NoPanic.broken(record.length, panic.replace('\n', " "))];
     }
     let truth = Truth::new(scenario, record.length);
-    let alerts = alerts::collect(scenario, &record.messages);
+    let mut alerts = alerts::collect(scenario, &record.messages);
+    silences::annotate(&truth, record, &mut alerts);
+    let held_back = silences::held_back(&truth, record, &alerts);
     let mut found = deadlines::check(&truth, &alerts);
     found.extend(groups::check(&truth, &alerts));
     found.extend(pages::check(&truth, &alerts));
@@ -113,7 +121,8 @@ pub fn all(scenario: &Scenario, record: &Record) -> Vec<Violation> {
     found.extend(counts::check(&truth, &alerts));
     found.extend(details::check(&truth, &alerts, record));
     found.extend(service_rules::check(&truth, record));
-    found.extend(restarts::check(&truth, &record.messages));
+    found.extend(restarts::check(&truth, &record.messages, &held_back));
+    found.extend(silences::check(&truth, &alerts, &record.messages));
     found.extend(balancer::check(&truth, &record.backends));
     found.extend(commands::check(&truth, &alerts, &record.commands));
     for start in [unended(&record.messages), record.commands.unended()].concat() {

@@ -18,7 +18,8 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use heartprobe_live::maintenance::MaintenanceWindow;
+use heartprobe_incidents::Incident;
+use heartprobe_live::{maintenance::MaintenanceWindow, snapshot::Live};
 use heartprobe_net::network::Network;
 use tokio::sync::watch;
 
@@ -153,13 +154,54 @@ impl<'a> Machine<'a> {
         self.world.lock().sockets[self.number] = Sockets::default();
     }
 
-    /// Puts hosts into maintenance, as the API does. Returns whether the monitor took the request.
-    pub fn begin_maintenance(&self, hosts: Set, length: Seconds) -> bool {
-        let state = self.state.filter(MonitorState::is_running);
-        let (Some((process, controls)), Some(state)) = (&self.running, state) else {
+    /// Returns the monitor's state for an operator; `None` if the monitor does not answer.
+    fn operate(&self) -> Option<(&Process, &Live)> {
+        self.state.filter(MonitorState::is_running)?;
+        let (process, controls) = self.running.as_ref()?;
+        Some((process, controls.live()?))
+    }
+
+    /// Silences the lasting incidents that name one of these hosts or, if they name none, its
+    /// group. Returns their ids; `None` if the monitor did not take the request.
+    pub fn silence(&self, hosts: Set) -> Option<Vec<String>> {
+        let (process, live) = self.operate()?;
+        let is_meant = |incident: &Incident| {
+            let named = incident.members.iter().map(|id| fleet::with_label("target", &id.target));
+            let groups = incident.groups.iter().map(|group| fleet::with_label("group", group));
+            let covered = if incident.members.is_empty() {
+                groups.fold(0, |all, hosts| all | hosts)
+            } else {
+                named.fold(0, |all, host| all | host)
+            };
+            incident.recovered.is_none() && !incident.is_muted() && covered & hosts != 0
+        };
+        let incidents = live.incidents.current();
+        let meant = incidents.open.iter().filter(|incident| is_meant(incident));
+        let ids: Vec<_> = meant.map(|incident| incident.headline.id.clone()).collect();
+        for id in &ids {
+            let name = format!("{}-{id}", clock::seconds());
+            let silence = MaintenanceWindow::silence(name, id, "known".into(), SystemTime::now());
+            process.enter(|| live.maintenance.add(silence));
+        }
+        Some(ids)
+    }
+
+    /// Ends the silence of an incident. Returns whether the monitor took the request.
+    pub fn end_silence(&self, incident: &str) -> bool {
+        let Some((process, live)) = self.operate() else {
             return false;
         };
-        let Some(live) = controls.live() else {
+        process.enter(|| {
+            let mut silences = live.maintenance.silences();
+            silences.retain(|silence| silence.silenced_incident() == Some(incident));
+            let ended = silences.iter().map(|silence| silence.ended_at(SystemTime::now()));
+            !silences.is_empty() && live.maintenance.add_all(ended.collect())
+        })
+    }
+
+    /// Puts hosts into maintenance, as the API does. Returns whether the monitor took the request.
+    pub fn begin_maintenance(&self, hosts: Set, length: Seconds) -> bool {
+        let (Some((process, live)), Some(state)) = (self.operate(), self.state) else {
             return false;
         };
         let since = SystemTime::now();
@@ -174,7 +216,6 @@ impl<'a> Machine<'a> {
             plan: None,
             list: None,
             author: None,
-            outage: None,
         };
         process.enter(|| live.maintenance.add_all(members(hosts).map(window).collect()))
     }

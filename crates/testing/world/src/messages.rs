@@ -70,6 +70,26 @@ impl fmt::Display for Restart {
     }
 }
 
+/// A silence that the operator has added.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Silence {
+    pub incident: String,
+    pub since: Seconds,
+    /// When the operator ends it, if a monitor takes that request.
+    pub planned_end: Seconds,
+    pub has_ended: bool,
+}
+
+impl fmt::Display for Silence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} the operator silences [{}]", clock_time(self.since), self.incident)?;
+        if self.has_ended {
+            write!(f, ", and ends that at {}", clock_time(self.planned_end))?;
+        }
+        Ok(())
+    }
+}
+
 /// What the commands on incidents and on postgres receive.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Commands {

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     fleet::{Set, describe},
     machine::{Agents, Machine, SharedWorld, clock, log},
-    messages::{Commands, Message, Restart, unended},
+    messages::{Commands, Message, Restart, Silence, unended},
     scenario::{Fault, Scenario, Seconds, clock_time},
     state::State,
 };
@@ -43,6 +43,7 @@ pub struct Record {
     /// By second, the hosts that the rule `drain` of any monitor has taken out.
     pub drained: Vec<Set>,
     pub agent_restarts: Vec<Restart>,
+    pub silences: Vec<Silence>,
     pub length: Seconds,
     pub panic: Option<String>,
 }
@@ -55,6 +56,7 @@ impl Record {
             .map(ToString::to_string)
             .chain(self.commands.lines())
             .chain(self.agent_restarts.iter().map(ToString::to_string))
+            .chain(self.silences.iter().map(ToString::to_string))
             .chain(changes(&self.backends, "the balancer drops", "the balancer adds"))
             .chain(changes(&self.drained, "the drain returns", "the drain takes"))
     }
@@ -124,6 +126,7 @@ struct Play<'a> {
     world: SharedWorld,
     machines: Vec<Machine<'a>>,
     agents: Agents,
+    silences: Vec<Silence>,
     /// By monitor, when the fault `kill-after-page` strikes or has struck.
     kills: [Option<Duration>; 5],
 }
@@ -137,6 +140,7 @@ impl<'a> Play<'a> {
             machines: (0..scenario.settings.monitors).map(machine).collect(),
             world,
             agents: Agents::new(scenario.settings),
+            silences: Vec::new(),
             kills: Default::default(),
         }
     }
@@ -169,6 +173,7 @@ impl<'a> Play<'a> {
             backends,
             drained,
             agent_restarts: world.agent_restarts.clone(),
+            silences: self.silences.clone(),
             length: clock::seconds(),
             panic: None,
         }
@@ -202,10 +207,28 @@ impl<'a> Play<'a> {
                     machines.any(|machine| machine.begin_maintenance(event.hosts, event.length));
             }
         }
+        self.change_silences(now);
         let mut world = self.world.lock();
         world.state = state;
         world.gossip();
         self.agents.run(&mut world);
+    }
+
+    fn change_silences(&mut self, now: Seconds) {
+        for silence in self.silences.iter_mut().filter(|silence| silence.planned_end == now) {
+            silence.has_ended = self.machines.iter().any(|one| one.end_silence(&silence.incident));
+        }
+        for event in &self.scenario.events {
+            if event.fault == Fault::Silence && event.began(now, 0) == Some(now) {
+                let incidents = self.machines.iter().find_map(|one| one.silence(event.hosts));
+                self.silences.extend(incidents.into_iter().flatten().map(|incident| Silence {
+                    incident,
+                    since: now,
+                    planned_end: now + event.length,
+                    has_ended: false,
+                }));
+            }
+        }
     }
 
     fn run_machine(&mut self, number: usize, tick: Duration) {

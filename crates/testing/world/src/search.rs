@@ -10,7 +10,7 @@ use std::{
 };
 
 use crate::{
-    check::{self, Comparison, Violation},
+    check::{self, Comparison, Continuity, Violation, silences},
     fleet::{HOSTS, has, members},
     play::{Record, play},
     scenario::{Event, Scenario, Seconds},
@@ -33,8 +33,14 @@ impl Trial {
         let mut violations = check::all(&scenario, &record);
         if let Some(comparison) = Comparison::of(&scenario, &record) {
             violations.extend(comparison.check(&record, &play(&comparison.alone)));
-            violations.sort();
         }
+        if let Some(plain) = silences::without_silences(&scenario, &record) {
+            violations.extend(silences::compare_drains(&record, &play(&plain)));
+        }
+        if let Some(continuity) = Continuity::of(&scenario, &record) {
+            violations.extend(continuity.check(&record, &play(&continuity.steady)));
+        }
+        violations.sort();
         Self { violations, scenario, record }
     }
 

@@ -1,9 +1,6 @@
 //! The next times of recurring maintenance.
 
-use std::{
-    fmt,
-    time::{Duration, UNIX_EPOCH},
-};
+use std::fmt;
 
 use heartprobe_config::Config;
 use heartprobe_fleet::{Fleet, TargetSearch};
@@ -36,19 +33,11 @@ pub(super) fn write(
             rounded(repeat.duration.as_millis() as u64),
             next,
         ]);
-        let first = window.occurrence(UNIX_EPOCH + Duration::from_millis(now));
         let plan = window.plan.as_ref();
         if let Some(doubt) = plan.and_then(|plan| SelectorDoubt::find(&plan.selector, fleet))
             && targets > 0
         {
             warnings.push(format!("maintenance {}: {doubt}", window.id));
-        }
-        if targets == 0 {
-            warnings.push(format!("maintenance {} matches no target; check its hosts", window.id));
-        } else if first.is_some_and(|first| {
-            window.occurrence(first.until).is_some_and(|next| next.since <= first.until)
-        }) {
-            warnings.push(format!("maintenance {} begins again before it ends; check its cron expression and duration", window.id));
         }
     }
     let errors = search.errors().iter();

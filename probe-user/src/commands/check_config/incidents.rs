@@ -9,26 +9,12 @@ pub(super) fn warnings(settings: &IncidentSettings, fleet: &Fleet) -> Vec<String
         let lacking = fleet
             .iter()
             .filter(|(_, target)| fleet.all_labels_of(target).all(|label| *label.0 != **level));
-        // Some do lack it: a site's router stands in no rack.
+        // Some do lack it: a site's router stands in no rack. If all do, the monitor warns.
         let missing = lacking.count();
-        if 2 * missing > fleet.len() {
+        if 2 * missing > fleet.len() && missing < fleet.len() {
             warnings.push(format!(
                 "topology: {missing} of {} targets have no label {level}",
                 fleet.len()
-            ));
-        }
-    }
-    if let Some(label) = &settings.owner_label
-        && fleet.iter().all(|(_, target)| fleet.label_of(target, label).is_none())
-    {
-        warnings.push(format!(
-            "incidents.owner_label: no target has the label {label}, so one owner's page can cover another's hosts; check its spelling"
-        ));
-    }
-    for (index, rule) in settings.severities.iter().enumerate() {
-        if !fleet.iter().any(|(_, target)| rule.covers(fleet, target)) {
-            warnings.push(format!(
-                "incidents.severities[{index}] matches no target; check its groups and labels"
             ));
         }
     }

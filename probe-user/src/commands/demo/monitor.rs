@@ -28,6 +28,8 @@ pub fn start(
         config.as_os_str(),
         OsStr::new("--storage.path"),
         storage.as_os_str(),
+        // After `sudo`, or outside a container, the browser has another account than the demo.
+        OsStr::new("--web.enable-lifecycle"),
     ])?;
     let narrator = Narrator { story, ebpf_obstacle: network.ebpf_obstacle(), recorder: None };
     let monitor = network.at_monitor(|| {

@@ -1,8 +1,9 @@
 //! The network between the demo's monitor and its hosts.
 
 use std::{
-    env, io,
+    env, io, iter,
     net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket},
+    ops::Range,
 };
 
 use heartprobe_net::{
@@ -19,6 +20,9 @@ const LOOPBACK_HOSTS: Ipv4Addr = Ipv4Addr::new(127, 77, 0, 0);
 
 /// Holds several seconds of pings, where the system allows that much.
 const BUFFER: usize = 4 << 20;
+
+/// Below the ports that Linux assigns, of which another socket could get ours before we bind it.
+const BEAT_PORTS: Range<u16> = 20_000..32_768;
 
 pub enum DemoNetwork {
     /// Anonymous namespaces, which the kernel removes however the process ends.
@@ -70,7 +74,7 @@ impl DemoNetwork {
             Self::Private(pair) => (pair.far.enter(bind)?, PRIVATE_HOSTS, VethPair::NEAR_ADDRESS),
             Self::Loopback(_) => (bind()?, LOOPBACK_HOSTS, Ipv4Addr::LOCALHOST),
         };
-        let free_port = self.at_monitor(|| UdpSocket::bind(any)?.local_addr())??.port();
+        let free_port = self.at_monitor(find_free_port)??;
         let addresses = Addresses {
             hosts,
             ping_port: socket.local_addr()?.port(),
@@ -86,6 +90,12 @@ impl DemoNetwork {
             Self::Loopback(_) => Ok(work()),
         }
     }
+}
+
+fn find_free_port() -> io::Result<u16> {
+    let mut ports = iter::repeat_with(|| rand::random_range(BEAT_PORTS)).take(100);
+    let free = ports.find(|&port| UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port)).is_ok());
+    free.ok_or_else(|| io::ErrorKind::AddrInUse.into())
 }
 
 impl Addresses {

@@ -20,7 +20,7 @@ pub(super) fn text(page: &ArchivedIncidents) -> String {
     table(&rows, page.next.is_some())
 }
 
-fn with_cluster(cluster: &str, row: [String; 8]) -> [String; 9] {
+fn with_cluster(cluster: &str, row: [String; 9]) -> [String; 10] {
     let mut cells = std::iter::once(cluster.to_owned()).chain(row);
     std::array::from_fn(|_| cells.next().unwrap_or_default())
 }

@@ -10,7 +10,7 @@ use heartprobe_values::table::{Alignment, write_table};
 use heartprobe_web::api::incidents::{IncidentDetail, IncidentMember};
 use jiff::ZonedDateTime;
 
-use super::{local, period, summary};
+use super::{local, notified, open_silence, period, summary};
 
 /// How many members are listed, so that the first step stays on the screen.
 const LISTED: usize = 20;
@@ -61,6 +61,7 @@ fn facts(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> {
     let labels: Vec<_> = labels.map(|(name, value)| format!("{name}={value}")).collect();
     let affected = format!("{} now, {} at most", number(report.affected), number(report.peak));
     let facts = [
+        ("state", open_silence(report).map(ToString::to_string)),
         ("first step", incident.first_step.clone()),
         (
             "tried",
@@ -77,6 +78,7 @@ fn facts(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> {
             (!report.reason.is_empty()).then(|| format!("{}: {}", report.rule, report.reason)),
         ),
         ("when", Some(period(report, now))),
+        ("notified", notified(report, now)),
         ("affected", (report.peak > 1 && !report.is_of_restarts()).then_some(affected)),
         ("dead parent", parent),
         ("trace", evidence.path.clone()),
@@ -95,11 +97,14 @@ fn facts(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> {
 fn timeline(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> {
     let report = &incident.report;
     let milestones = incident.timeline.iter().enumerate().map(|(at, milestone)| {
+        // The end of an outage leaves out the hosts that stay down.
+        let is_past_end = report.until.as_ref().is_some_and(|until| *until < milestone.time);
+        let is_moved = report.continued || is_past_end && !report.successors.is_empty();
         let event = match (at, milestone.affected) {
-            (_, 0) if report.has_withdrawn() => {
+            (_, 0) if milestone.withdrawn || report.has_withdrawn() => {
                 "none affected; hosts were removed or are in maintenance".to_owned()
             }
-            (_, 0) if report.continued => "continued in another incident".to_owned(),
+            (_, 0) if is_moved => "continued in another incident".to_owned(),
             (_, 0) if report.is_now_usual() => "the new delay now counts as usual".to_owned(),
             (_, 0) if report.ending.is_some() => "recovery noticed".to_owned(),
             (_, 0) => "recovered".to_owned(),
@@ -111,8 +116,12 @@ fn timeline(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> 
     });
     let [is_noticed, _] = report.are_only_noticed();
     let first = if is_noticed { "noticed" } else { "first symptom" };
+    let silence = report.silenced.as_ref().or(incident.ended_silence.as_ref());
+    let silence_end = silence.and_then(|silence| silence.until.as_ref());
     let events = [(&report.since, first.to_owned())]
         .into_iter()
+        .chain(silence.map(|silence| (&silence.since, silence.to_string())))
+        .chain(silence_end.map(|time| (time, "the silence was ended".to_owned())))
         .chain(milestones)
         .chain(incident.actions.iter().map(|action| (&action.time, action.text.clone())))
         .chain(report.ended.iter().map(|time| (time, "closed".to_owned())));
@@ -151,6 +160,7 @@ mod tests {
         let incident = IncidentDetail {
             serving: Vec::new(),
             silences: Vec::new(),
+            ended_silence: None,
             report: (&incident("a1")).into(),
             members: from_value(json!([
                 {"group": "switch", "target": "tor-r7", "state": "dead", "behind": false, "cause": "3 missed in a row"},

@@ -1,4 +1,4 @@
-//! The loop of `ping --tcp` and `ping --http`, on the monitor's own engine.
+//! The loop of the probes that connect, on the monitor's own engine.
 
 use std::{
     io::{self, Write},
@@ -75,7 +75,7 @@ impl<W: Write> Connector<W> {
             let request = ConnectionRequest {
                 to: host.address,
                 name: host.dns_name.as_deref(),
-                http: host.http.as_ref(),
+                query: host.query.as_ref(),
                 egress: &self.egress,
                 traffic_class: 0,
                 timeout: self.pace.timeout,
@@ -135,14 +135,15 @@ fn count(host: &mut PingedHost, seq: u32, finding: &ProbeOutcome) -> String {
     }
     match result {
         ConnectionResult::Answered { rtt, status } => {
-            let what = status.map_or_else(
-                || "connected to".to_owned(),
-                |status| format!("HTTP status {status} from"),
-            );
+            let what = match (status, &host.query) {
+                (Some(status), _) => format!("HTTP status {status} from"),
+                (None, Some(_)) => "good answer from".to_owned(),
+                (None, None) => "connected to".to_owned(),
+            };
             format!("{what} {shown}: seq={seq} rtt={:.3} ms", rtt as f64 / 1e6)
         }
         ConnectionResult::Failed(failure) => {
-            let failed = FailedProbe { failure, redirected_to: finding.redirected_to.clone() };
+            let failed = FailedProbe { failure, detail: finding.detail.clone() };
             format!("from {shown}: seq={seq} {failed}")
         }
         ConnectionResult::Rejected(reason, by) => {

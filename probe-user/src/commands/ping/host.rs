@@ -6,7 +6,7 @@ use std::{
     net::SocketAddr,
 };
 
-use heartprobe_fleet::HttpQuery;
+use heartprobe_fleet::Query;
 use probe_common::wire::REFLECTOR_PORT;
 
 use crate::commands::rtt_stats::RttStats;
@@ -19,7 +19,7 @@ pub(super) struct PingedHost {
     /// The name that led to the address.
     pub(super) dns_name: Option<String>,
     /// The request, for HTTP.
-    pub(super) http: Option<HttpQuery>,
+    pub(super) query: Option<Query>,
     /// Round-trip times, ns.
     pub(super) times: Vec<u64>,
     /// Pings that left.
@@ -42,7 +42,7 @@ impl PingedHost {
             name,
             address,
             dns_name: None,
-            http: None,
+            query: None,
             failed: 0,
             times: Vec::new(),
             sent: 0,

@@ -9,7 +9,7 @@ use std::{
 use clap::Parser;
 use heartprobe_agent::reflector::{SocketReflector, listen};
 use probe_common::{
-    maps,
+    maps::{self, ProbeKind},
     wire::{LEN, Message, Packet},
 };
 use proptest::prelude::*;
@@ -61,11 +61,17 @@ fn line(words: &[&str]) -> Result<PingArgs, clap::Error> {
     PrintedLine::try_parse_from(["ping"].iter().chain(words)).map(|line| line.args)
 }
 
+fn check(args: &PingArgs) -> anyhow::Result<(Vec<PingedHost>, Key, Via)> {
+    args.check(&args.chosen_probe()?)
+}
+
 #[test]
 fn requests_get_the_monitors_timeout_if_the_interval_allows_it() {
     for (flags, seconds) in [("", 1), ("--http", 5), ("--http -t2s", 2), ("--http -i50ms", 3)] {
         let words: Vec<_> = flags.split_whitespace().chain(["192.0.2.1"]).collect();
-        assert_eq!(line(&words).unwrap().timeout(), Duration::from_secs(seconds), "{flags}");
+        let args = line(&words).unwrap();
+        let timeout = args.timeout(args.chosen_probe().unwrap().probe);
+        assert_eq!(timeout, Duration::from_secs(seconds), "{flags}");
     }
 }
 
@@ -292,7 +298,7 @@ fn closed_output_ends_the_command() {
 #[test]
 fn hosts_are_shown_as_users_write_them() {
     let args = line(&["127.0.0.1", "127.0.0.1:99", "::1", "[::1]", "[::1]:99", "localhost:7"]);
-    let (hosts, _, _) = args.unwrap().check().unwrap();
+    let (hosts, _, _) = check(&args.unwrap()).unwrap();
     let addresses: Vec<_> = hosts.iter().map(|host| host.address.to_string()).collect();
     assert_eq!(
         addresses[..5],
@@ -314,8 +320,11 @@ fn errors_say_what_to_change() {
         (&["-i", "10ms", "-t", "1s", "::1"], "in flight"),
         (&["-t", "5s", "::1"], "at most 4s"),
         (&["--icmp", "[::1]:99"], "ICMP has none"),
+        (&["--tls", "::1"], "has no port"),
+        (&["--dns", "a b", "::1"], "--dns: invalid DNS name"),
+        (&["--probe.config.file", "/nonexistent/smtp.yml", "::1"], "/nonexistent/smtp.yml"),
     ] {
-        let error = line(words).unwrap().check().unwrap_err();
+        let error = check(&line(words).unwrap()).unwrap_err();
         assert!(format!("{error:#}").contains(told), "{words:?}: {error:#}");
     }
     for words in [

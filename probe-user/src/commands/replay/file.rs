@@ -18,6 +18,9 @@ use super::{ALWAYS, Outages, error::OutageFileError, events, maintenance, times:
 /// The largest file. The events of a full history of the default size take half of that.
 const MAX_BYTES: u64 = 256 << 20;
 
+/// A file of short lines has more. Each takes about 400 bytes of memory until the replay ends.
+const MAX_LINES: usize = 3_000_000;
+
 // The headings of each column as `table::key` returns them, the best first.
 const TARGET: &[&str] = &["target", "host", "hostname", "node", "server", "device", "name"];
 const GROUP: &[&str] = &["group", "groupname"];
@@ -74,25 +77,30 @@ pub(super) fn read(path: &Path, fleet: &Fleet) -> Result<Outages, OutageFileErro
         _ => OutageFileError::Read(error),
     })?;
     let text = table::decode(&bytes).map_err(OutageFileError::Encoding)?;
+    drop(bytes);
     parse(&text, fleet)
 }
 
-/// Returns the rows. Spreadsheets choose the delimiter by language.
-fn split(text: &str) -> Result<Vec<Row>, OutageFileError> {
-    let mut tables = DELIMITERS.iter().map(|&delimiter| table::split(text, delimiter));
-    let has_headings =
-        |rows: &[Row]| rows.iter().take(HEADER_WITHIN).any(|row| Headings::of(row).is_some());
-    match tables.find(|(rows, _)| has_headings(rows)) {
-        Some((rows, None)) => Ok(rows),
-        Some((_, Some(quote))) => Err(OutageFileError::Quote(quote)),
-        None => Err(OutageFileError::NoHeadings),
-    }
+/// Spreadsheets choose the delimiter by language.
+fn find_delimiter(text: &str) -> Result<u8, OutageFileError> {
+    let has_headings = |&delimiter: &u8| {
+        let mut first = table::rows(text, delimiter).take(HEADER_WITHIN);
+        first.any(|(row, _)| Headings::of(&row).is_some())
+    };
+    DELIMITERS.into_iter().find(has_headings).ok_or(OutageFileError::NoHeadings)
 }
 
 pub(super) fn parse(text: &str, fleet: &Fleet) -> Result<Outages, OutageFileError> {
+    if text.lines().nth(MAX_LINES).is_some() {
+        let error = io::Error::other(format!("it has more than {MAX_LINES} lines"));
+        return Err(OutageFileError::TooLarge(error));
+    }
     let mut reader = RowReader::default();
     let mut headings = None;
-    for row in split(text)? {
+    for (row, open_quote) in table::rows(text, find_delimiter(text)?) {
+        if let Some(quote) = open_quote {
+            return Err(OutageFileError::Quote(quote));
+        }
         if let Some(next) = Headings::of(&row) {
             if let Some(heading) = next.duplicate() {
                 let what = format!("two columns have the heading {heading}; rename one");

@@ -4,7 +4,7 @@ use std::{
     collections::{BTreeMap, HashMap},
     ops::Range,
     sync::Arc,
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::{Duration, UNIX_EPOCH},
 };
 
 use heartprobe_fleet::{Fleet, TargetSearch};
@@ -17,7 +17,7 @@ use heartprobe_live::{
     maintenance::{Hosts, MaintenanceWindows},
     parent_windows::GRACE,
 };
-use heartprobe_time::time_set::TimeSet;
+use heartprobe_time::{time_set::TimeSet, unix_millis};
 use heartprobe_verdicts::cause::CauseKind;
 use probe_common::index::TargetIndex;
 
@@ -45,8 +45,6 @@ pub(super) fn configured(
     outages: &Outages,
     fleet: &Fleet,
 ) -> Vec<Window> {
-    let millis =
-        |time: SystemTime| time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
     let period = outages.period();
     let mut search = TargetSearch::new(fleet);
     let mut found = Vec::new();
@@ -57,7 +55,7 @@ pub(super) fn configured(
         let hosts: Arc<[_]> = window.targets(&mut search).iter().map(TargetIndex).collect();
         let first = window.occurrence(UNIX_EPOCH + Duration::from_millis(period.start));
         let times: TimeSet = std::iter::successors(first, |last| window.occurrence(last.until))
-            .map(|one| millis(one.since)..millis(one.until))
+            .map(|one| unix_millis(one.since)..unix_millis(one.until))
             .take_while(|time| time.start <= period.end.saturating_add(longest_wait))
             .collect();
         found.extend(times.within(0..u64::MAX).map(|time| Window {

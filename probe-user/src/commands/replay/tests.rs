@@ -229,3 +229,9 @@ fn file_above_the_limit_is_refused() {
     let error = file::read(large.path(), &Fleet::default()).err().unwrap();
     assert_eq!(error.to_string(), "it is larger than 256 MiB; replay a shorter period");
 }
+
+#[test]
+fn file_with_too_many_lines_is_refused() {
+    let error = file::parse(&"\n".repeat(3_000_001), &Fleet::default()).err().unwrap();
+    assert_eq!(error.to_string(), "it has more than 3000000 lines; replay a shorter period");
+}

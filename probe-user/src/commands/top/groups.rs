@@ -114,13 +114,16 @@ fn counts(groups: &[GroupSummary]) -> Vec<Column> {
     };
     let states = STATES.map(|state| {
         column(state.name(), style(state), &|group| {
-            without_behind(group.without_maintenance(state)[0], state, group.behind)
+            without_behind(group.unexcused(state)[0], state, group.behind)
         })
     });
     let others = [
         column("down", style(State::Dead), &|group| group.behind),
         column("lossy", style(State::Critical), &|group| group.lossy),
-        // Hosts in maintenance are in no other column.
+        // These hosts are in no other column.
+        column("silenced", Style::new(), &|group| {
+            group.silenced.values().copied().fold(0, u64::saturating_add)
+        }),
         column("maint.", Style::new(), &|group| {
             group.maintenance.values().copied().fold(0, u64::saturating_add)
         }),

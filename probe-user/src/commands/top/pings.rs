@@ -12,6 +12,9 @@ use super::{
 /// Replaces a cause that names a key of the configuration.
 pub const OVERDUE_ADVICE: &str = "too slow; raise the timeout with -i, up to 4s";
 
+/// The newest pings look missed until their overdue replies come.
+const RECENT_PINGS: usize = 10;
+
 /// Removes incidents, counts outages as loss, and words advice for the command line.
 pub fn adapt(answer: &mut TopAnswer) {
     answer.summary.incidents.clear();
@@ -23,7 +26,7 @@ pub fn adapt(answer: &mut TopAnswer) {
     for target in answer.targets.targets.iter_mut().chain(opened) {
         target.paging = None;
         target.loss = loss_with_outages(target).or(target.loss);
-        if target.verdict.facts.kind == CauseKind::RepliesOverdue {
+        if is_too_slow(target) {
             OVERDUE_ADVICE.clone_into(&mut target.verdict.cause);
             // The row has room for either the times or the advice.
             target.rtt_seconds = None;
@@ -34,6 +37,15 @@ pub fn adapt(answer: &mut TopAnswer) {
         sort_by_rank(&mut answer.targets.targets, |target| {
             target.loss.map_or(1, |loss| (loss * -1e9) as i128)
         });
+    }
+}
+
+/// The cause is that of the verdict's beginning, and the first reply may have come after it.
+fn is_too_slow(target: &TargetSummary) -> bool {
+    let mut recent = target.ping_results.iter().rev().take(RECENT_PINGS);
+    match target.verdict.facts.kind {
+        CauseKind::Missed => recent.any(|&mark| mark == PingMark::Overdue),
+        kind => kind == CauseKind::RepliesOverdue,
     }
 }
 

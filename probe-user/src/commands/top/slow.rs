@@ -15,8 +15,8 @@ use crate::commands::words::millis;
 /// Stands in place of the state of such a host.
 pub const SLOW: &str = "slow";
 
-/// An incident's scope can have healthy hosts. A rise below this factor, or this many seconds, is
-/// noise.
+/// An incident outlasts the delay, and its scope can have healthy hosts. A rise below this factor,
+/// or this many seconds, is noise.
 const MIN_FACTOR: f64 = 1.1;
 const MIN_RISE: f64 = 0.001;
 
@@ -32,9 +32,9 @@ pub fn mark(answer: &mut TopAnswer) {
     for target in answer.targets.targets.iter_mut().chain(opened) {
         if target.verdict.state == State::Up.name()
             && let Some((rtt, usual)) = target.rtt_seconds.zip(target.usual_rtt_seconds)
-            && let has_risen = rtt > (usual * MIN_FACTOR).max(usual + MIN_RISE)
+            && rtt > (usual * MIN_FACTOR).max(usual + MIN_RISE)
             && let Some(incident) =
-                incidents(&answer.summary).find(|incident| covers(incident, target, has_risen))
+                incidents(&answer.summary).find(|incident| covers(incident, target))
         {
             let since = humantime::parse_rfc3339(&incident.since).unwrap_or(SystemTime::UNIX_EPOCH);
             let [rtt, usual] = [rtt, usual].map(|seconds| millis(Some(seconds)));
@@ -46,12 +46,12 @@ pub fn mark(answer: &mut TopAnswer) {
     }
 }
 
-fn covers(incident: &IncidentReport, target: &TargetSummary, has_risen: bool) -> bool {
+fn covers(incident: &IncidentReport, target: &TargetSummary) -> bool {
     let has_label = |(name, value): (&String, &String)| match name.as_str() {
         "group" => *target.id.group == **value,
         "target" => *target.id.target == **value,
         _ => target.labels.get(name) == Some(value),
     };
     incident.scope == IncidentScope::Target(target.id.clone()).to_string()
-        || has_risen && incident.labels.iter().all(has_label)
+        || incident.labels.iter().all(has_label)
 }

@@ -390,3 +390,16 @@ fn warning_leaves_the_screen_until_another_comes() {
         assert_eq!(screen(&view, 80, 24, now).contains(&format!("warning: {text}")), is_shown);
     }
 }
+
+#[test]
+fn dead_host_gets_advice_once_overdue_replies_come() {
+    for (results, has_advice) in [(["missed", "missed"], false), (["overdue", "missed"], true)] {
+        let mut host = target("web-1", "dead", 3);
+        host["facts"] = json!({"kind": "missed"});
+        host["ping_results"] = json!(results);
+        let mut answer = answer(&TopQuery::default(), &[host]);
+        super::pings::adapt(&mut answer);
+        let cause = &answer.targets.targets[0].verdict.cause;
+        assert_eq!(cause == super::OVERDUE_ADVICE, has_advice, "{cause}");
+    }
+}

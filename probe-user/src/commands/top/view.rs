@@ -335,11 +335,11 @@ impl TopView {
     }
 }
 
-/// Returns how many billionths of a group's targets are not up, apart from those in maintenance.
+/// Returns how many billionths of a group's targets are not up, apart from the excused ones.
 fn in_trouble(group: &GroupSummary) -> i128 {
     let states = State::ALL.into_iter();
     let states = states.filter(|state| state.severity() >= State::Unknown.severity());
-    let count: i128 = states.map(|state| i128::from(group.without_maintenance(state)[0])).sum();
+    let count: i128 = states.map(|state| i128::from(group.unexcused(state)[0])).sum();
     let all: i128 = group.targets.values().copied().map(i128::from).sum();
     count * 1_000_000_000 / all.max(1)
 }

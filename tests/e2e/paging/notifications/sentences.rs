@@ -9,7 +9,6 @@ use heartprobe_tests::{
 };
 
 use super::{Receivers, WITHIN, start_alerting};
-use crate::paging::incidents::printed;
 
 const DEFAULTS: &str = "defaults: {interval: 1s, timeout: 900ms, late_after: 900ms, witnesses: off, incident_after: 0s}\n";
 
@@ -92,13 +91,12 @@ fn page_shows_a_dead_site_with_one_count_for_all_owners() {
     shows(&browser, "#hosts tbody th", "^fra router");
     browser.until("document.querySelectorAll('#slowest .sparkline').length === 10");
 
-    // The offered command works as it is.
+    // The browser runs as root, so its button works.
     browser.click("#headlines a");
     browser.click("#page .change");
-    shows(&browser, ".command code", "^sudo heartprobe maintenance add .* --until-up");
-    browser.click(".command button");
-    let command = browser.run("return getSelection().toString()");
-    printed(&net.monitor, command.as_str().unwrap().strip_prefix("sudo heartprobe ").unwrap());
-    shows(&browser, ".verdict", "not recovered, but in maintenance");
+    // Each owner has an incident of its own.
+    shows(&browser, "dialog .extent", "^This covers (24|28) hosts");
+    browser.click("dialog .primary");
+    shows(&browser, ".silence", "^Silenced by root: known dead");
     browser.until("!document.querySelector('#page').innerText.includes('Silence until')");
 }

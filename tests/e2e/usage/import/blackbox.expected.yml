@@ -8,10 +8,10 @@ groups:
   # node: not imported: web-1.example.org:9100: blackbox_exporter does not probe it
   # node: not imported: 192.0.2.20:9100: blackbox_exporter does not probe it
   # node: not imported: 192.0.2.20:9256: blackbox_exporter does not probe it
-  # node: not imported: file_sd_configs targets/*.json: no icmp, tcp or http module that can be imported
+  # node: not imported: file_sd_configs targets/*.json: no icmp, tcp, http or dns module that can be imported
   # process: not imported: web-1.example.org:9256: blackbox_exporter does not probe it
-  # mail: not imported: dns_sd_configs _node._tcp.example.org: no icmp, tcp or http module that can be imported
-  # pods: not imported: kubernetes_sd_configs: no icmp, tcp or http module that can be imported
+  # mail: not imported: dns_sd_configs _node._tcp.example.org: no icmp, tcp, http or dns module that can be imported
+  # pods: not imported: kubernetes_sd_configs: no icmp, tcp, http or dns module that can be imported
   - name: website
     # not imported: probes from 127.0.0.1:9115: the monitor probes from its own place
     # To probe from several places, run a monitor in each as a cluster (guides/cluster.md), or turn on the mesh (guides/delay.md).
@@ -49,6 +49,22 @@ groups:
       - {source_labels: [__param_module], regex: 'icmp|icmp_large', action: keep}
     targets:
       - 192.0.2.3
+  - name: by_label-http_post_2xx
+    # not imported: probes from blackbox:9115: the monitor probes from its own place
+    probe: http
+    http: {method: POST, valid_status_codes: [2xx], follow_redirects: true}
+    interval: 15s
+    timeout: 9s500ms
+    late_after: 9s500ms
+    file_sd_configs:
+      - {files: ['/etc/prometheus/targets/*.json']}
+    relabel_configs:
+      - {source_labels: [module], target_label: __param_module}
+      - {regex: module, action: labeldrop}
+      - {source_labels: [name], target_label: target}
+      - {source_labels: [__param_module], regex: http_post_2xx, action: keep}
+      - {source_labels: [__param_hostname], target_label: __host__}
+      - {source_labels: [__address__], regex: '([^/]+/([^/].*)?)', replacement: 'http://$1', target_label: __address__}
   - name: by_label-http_2xx
     # not imported: probes from blackbox:9115: the monitor probes from its own place
     probe: http
@@ -67,20 +83,6 @@ groups:
       - {source_labels: [__address__], regex: '([^/]+/([^/].*)?)', replacement: 'http://$1', target_label: __address__}
     targets:
       - 'https://example.org'
-  - name: by_label-postgresql
-    # not imported: query_response: [{send: 'AAAACATSFi8='}, {expect_bytes: S}]
-    # not imported: probes from blackbox:9115: the monitor probes from its own place
-    probe: tcp
-    interval: 15s
-    timeout: 9s500ms
-    late_after: 9s500ms
-    file_sd_configs:
-      - {files: ['/etc/prometheus/targets/*.json']}
-    relabel_configs:
-      - {source_labels: [module], target_label: __param_module}
-      - {regex: module, action: labeldrop}
-      - {source_labels: [name], target_label: target}
-      - {source_labels: [__param_module], regex: postgresql, action: keep}
   - name: by_label-tcp_connect
     # not imported: probes from blackbox:9115: the monitor probes from its own place
     probe: tcp
@@ -96,6 +98,20 @@ groups:
       - {regex: module, action: labeldrop}
       - {source_labels: [name], target_label: target}
       - {source_labels: [__param_module], regex: tcp_connect, action: keep}
+  - name: by_label-postgresql
+    # not imported: probes from blackbox:9115: the monitor probes from its own place
+    probe: tcp
+    query_response: [{send: !!binary 'AAAACQTSFi8='}, {expect_bytes: S}]
+    interval: 15s
+    timeout: 9s500ms
+    late_after: 9s500ms
+    file_sd_configs:
+      - {files: ['/etc/prometheus/targets/*.json']}
+    relabel_configs:
+      - {source_labels: [module], target_label: __param_module}
+      - {regex: module, action: labeldrop}
+      - {source_labels: [name], target_label: target}
+      - {source_labels: [__param_module], regex: postgresql, action: keep}
   - name: by_parameter
     # not imported: payload_size: 1400
     # not imported: timeout: 9s500ms: at most 4s
@@ -108,6 +124,19 @@ groups:
       - {source_labels: [__param_module], regex: 'icmp|icmp_large', action: keep}
     targets:
       - 192.0.2.4
+  - name: by_parameter-http_post_2xx
+    # not imported: probes from 127.0.0.1:9115: the monitor probes from its own place
+    probe: http
+    http: {method: POST, valid_status_codes: [2xx], follow_redirects: true}
+    interval: 15s
+    timeout: 9s500ms
+    late_after: 9s500ms
+    file_sd_configs:
+      - {files: ['/etc/prometheus/targets/*.json']}
+    relabel_configs:
+      - {source_labels: [__param_module], regex: http_post_2xx, action: keep}
+      - {source_labels: [__param_hostname], target_label: __host__}
+      - {source_labels: [__address__], regex: '([^/]+/([^/].*)?)', replacement: 'http://$1', target_label: __address__}
   - name: by_parameter-http_2xx
     # not imported: probes from 127.0.0.1:9115: the monitor probes from its own place
     probe: http
@@ -123,17 +152,6 @@ groups:
       - {source_labels: [__address__], regex: '([^/]+/([^/].*)?)', replacement: 'http://$1', target_label: __address__}
     targets:
       - 'https://example.org'
-  - name: by_parameter-postgresql
-    # not imported: query_response: [{send: 'AAAACATSFi8='}, {expect_bytes: S}]
-    # not imported: probes from 127.0.0.1:9115: the monitor probes from its own place
-    probe: tcp
-    interval: 15s
-    timeout: 9s500ms
-    late_after: 9s500ms
-    file_sd_configs:
-      - {files: ['/etc/prometheus/targets/*.json']}
-    relabel_configs:
-      - {source_labels: [__param_module], regex: postgresql, action: keep}
   - name: by_parameter-tcp_connect
     # not imported: probes from 127.0.0.1:9115: the monitor probes from its own place
     probe: tcp
@@ -146,6 +164,17 @@ groups:
       - {files: ['/etc/prometheus/targets/*.json']}
     relabel_configs:
       - {source_labels: [__param_module], regex: tcp_connect, action: keep}
+  - name: by_parameter-postgresql
+    # not imported: probes from 127.0.0.1:9115: the monitor probes from its own place
+    probe: tcp
+    query_response: [{send: !!binary 'AAAACQTSFi8='}, {expect_bytes: S}]
+    interval: 15s
+    timeout: 9s500ms
+    late_after: 9s500ms
+    file_sd_configs:
+      - {files: ['/etc/prometheus/targets/*.json']}
+    relabel_configs:
+      - {source_labels: [__param_module], regex: postgresql, action: keep}
   - name: ssh
     # not imported: gate.example.org: it has no port
     # not imported: probes from 127.0.0.1:9115: the monitor probes from its own place
@@ -158,4 +187,12 @@ groups:
     targets:
       - 'gate.example.org:22'
       - 'gate.example.org:2222'
-  # forms: not imported: https://www.example.org/form: its module http_post_2xx needs method: POST
+  - name: forms
+    # not imported: probes from 127.0.0.1:9115: the monitor probes from its own place
+    probe: http
+    http: {method: POST, valid_status_codes: [2xx], follow_redirects: true}
+    interval: 15s
+    timeout: 9s500ms
+    late_after: 9s500ms
+    targets:
+      - 'https://www.example.org/form'

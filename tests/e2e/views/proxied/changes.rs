@@ -31,6 +31,7 @@ fn submit(browser: &Browser<'_>, result: &str) {
     browser.double_click(SUBMIT);
     shows(browser, "dialog .extent", result);
     browser.click("dialog .close");
+    browser.until("!document.querySelector('dialog') && document.activeElement.closest('main')");
 }
 
 /// Asserts that these elements are wholly on the screen, without any scrolling.
@@ -131,21 +132,25 @@ fn silence_of_a_rack_hides_no_host_that_stays_down() {
     assert_eq!(browser.run("return document.querySelector('#warnings').innerText"), "");
     assert_in_sight(&browser, &["#page h1", ".verdict", ".serving", "#page .change"]);
     open_form(&browser, "#page .change", "4 hosts");
-    shows(&browser, "dialog", "closes after 3 s, and the pager is told that it is resolved");
+    shows(&browser, "dialog", "stays open until it recovers.*Grafana ends now");
     assert_in_sight(&browser, &["dialog", SUBMIT]);
     browser.write("dialog [name=reason]", "no power");
     submit(&browser, "^Silenced: 4 hosts");
     assert_eq!(site.windows(), [format!("incident {id} | no power | ann")]);
-    shows(&browser, ".silence", r"4 hosts are silenced: no power \(added by ann\)");
-    site.until("the page ends", || site.read("pages") == "start rack=r1\nend rack=r1\n");
+    shows(&browser, ".silence", "^Silenced by ann: no power");
+    shows(&browser, ".verdict", "silenced: 4 of 4 hosts down");
+    shows(&browser, ".serving", "^6 of 10 hosts in web serve now");
     open(&browser, "");
-    shows(&browser, "#hosts", "No host is down, except for 4 in maintenance");
+    shows(&browser, "#headlines", "rack=r1.*silenced by ann: no power");
+    assert_eq!(site.read("pages"), "start rack=r1\n");
 
     for host in &hosts[..3] {
         host.now(answer());
     }
-    site.until("the last host pages", || site.read("pages").ends_with("start target=web/web-4\n"));
-    assert_eq!(site.windows(), [""; 0]);
+    site.until("the last host pages", || site.read("pages").contains("start target=web/web-4\n"));
+    site.until("the silence ends", || site.windows().is_empty());
+    open(&browser, &format!("incidents/{id}"));
+    shows(&browser, "#page", "silenced by ann: no power.*closed");
 }
 
 #[test]
@@ -220,17 +225,14 @@ fn reader_sees_what_serves_and_gets_commands_that_work() {
     run_offered();
     assert_eq!(site.windows(), [format!("incident {id} | -it's $HOME | ann")]);
 
-    // Each view knows that the service is known dead.
     open(&browser, "targets/web/web-5");
-    shows(&browser, ".verdict", "added by ann.*No page for now: a maintenance window covers");
-    open(&browser, "services");
-    shows(&browser, "#page", "dead, in maintenance.*added by ann");
+    shows(&browser, ".verdict", "No page for now: silenced by ann");
 
-    // A later incident counts that host too.
+    // A later incident counts that host too, and finds the only place under `at_most` taken.
     apps[0].stop();
     let later = site.until_incident("service=web/web-1/app");
     open(&browser, &format!("incidents/{later}"));
-    shows(&browser, ".serving", "^4 of 6 hosts in web serve now, and 2 are drained");
+    shows(&browser, ".serving", "^4 of 6 hosts in web serve now, and 1 is drained");
 
     open(&browser, "maintenance");
     open_form(&browser, "#page .change", "1 host");
@@ -285,4 +287,21 @@ fn other_site_shows_the_page_but_changes_nothing() {
     assert_eq!(browser.run("return document.querySelector('dialog .primary')"), Value::Null);
     shows(&browser, "dialog .extent", "^This covers");
     assert_eq!(site.windows(), ["web/web-1 | work | ann"]);
+}
+
+#[test]
+fn removed_user_is_told_to_log_in_again() {
+    require_root!("chromium", "chromedriver", "nginx", "curl");
+    let net = Net::new();
+    let site = Site::start(&net, &racks(&HOSTS[..1], ""));
+    let browser = site.browser("bob", 390);
+    // The browser does not know yet that the API needs the password of this folder.
+    let linked = Browser::start(&net.fleet);
+    linked.open(&format!("http://ann:sesame@{PROXY}/hp/targets/web/web-1"));
+    shows(&linked, ".verdict", "since");
+    drop(linked);
+
+    fs::write(site.files.path().join("web.yml"), USERS.replace("bob:", "robert:")).unwrap();
+    site.until("bob is refused", || site.json("targets")["status"] == 401);
+    shows(&browser, "#warnings", "no longer accepts your login");
 }

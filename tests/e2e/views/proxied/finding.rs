@@ -85,10 +85,15 @@ fn search_finds_labels_and_forms_take_what_people_type() {
     browser.write("[name=label]", "web");
     browser.write("[name=objective]", &format!("99,9{ENTER}"));
     shows(&browser, "#page .report", "objective of 99.9 %.*Europe/Berlin.*10 with group=web");
+    for (text, selector) in [("web-3", "target=web-3"), ("web/web-3", "group=web,target=web-3")] {
+        open(&browser, "report");
+        browser.write("[name=label]", &format!("{text}{ENTER}"));
+        shows(&browser, "#page .report", &format!("1 with {selector}"));
+    }
 
     site.until_incident("job=sync");
     open(&browser, "");
-    shows(&browser, "#headlines", "job sync did not start");
+    shows(&browser, "#headlines", r"job sync did not start at (\d\d:\d\d)\s+\1:");
     open(&browser, "jobs");
     shows(&browser, "#page tbody", r"(\d\d:\d\d):\d\d\s+did not start at \1$");
 }

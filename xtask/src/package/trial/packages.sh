@@ -9,7 +9,7 @@ exec </dev/null
 build_old_package() {
   dpkg-deb --raw-extract heartprobe_*.deb old
   # If deploy/agent.yml changes, every host that has edited its copy is asked a question during the upgrade.
-  echo '17b8b2737f6d879c00c73cac7f50feb5  old/etc/heartprobe/agent.yml' | md5sum --check
+  echo '4fadbeddde8717f71a6dc7dc15f22051  old/etc/heartprobe/agent.yml' | md5sum --check
   sed -i 's/^Version: .*/Version: 0.0.1-1/' old/DEBIAN/control
   dpkg-deb -Znone --build old old.deb
 }

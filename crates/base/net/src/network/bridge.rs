@@ -4,7 +4,7 @@
 //! or among veths if there is none, the forwarding table decides. A port that leads to a single
 //! host is not an uplink: its failure is the death of that host.
 
-use std::{collections::HashMap, io, net::IpAddr};
+use std::{collections::HashMap, io, iter, net::IpAddr};
 
 use probe_common::index::InterfaceIndex;
 use rtnetlink::{
@@ -12,7 +12,7 @@ use rtnetlink::{
     packet_route::neighbour::{NeighbourAttribute, NeighbourMessage},
 };
 
-use super::{Link, Neighbour, Network, dump::dump};
+use super::{Link, Neighbour, Network, carrier::MAX_NESTING, dump::dump};
 
 /// Bytes of `struct ndmsg`, which begins with the address family.
 const NEIGHBOUR_HEADER: usize = 12;
@@ -62,8 +62,8 @@ impl PortNeighbours {
         dump_neighbours(libc::AF_UNSPEC, |message| {
             if let Some(neighbour) = Neighbour::read(&message)
                 && let Some(mac) = neighbour.mac
-                && let Some(exit) = network.exit(neighbour.interface)
-                && let Some(&port) = ports.get(&(exit.interface, mac))
+                && let Some(bridge) = bridge_below(network, neighbour.interface)
+                && let Some(&port) = ports.get(&(bridge, mac))
             {
                 found.0.entry(port).or_default().push(neighbour.address);
             }
@@ -122,6 +122,13 @@ impl Uplinks {
         let index = *self.0.get(&bridge.index)?;
         ports.iter().copied().find(|port| port.index == index)
     }
+}
+
+/// Returns the bridge that an interface is, or is stacked on.
+fn bridge_below(network: &Network, index: InterfaceIndex) -> Option<InterfaceIndex> {
+    let stack = iter::successors(network.link(index), |link| network.link(link.lower?));
+    let bridge = stack.take(MAX_NESTING.into()).find(|link| link.is_bridge)?;
+    Some(bridge.index)
 }
 
 /// Returns the ports of a bridge that can be its uplink.

@@ -11,7 +11,7 @@ use super::{Link, Uplinks, dump::dump};
 const LINK_HEADER: usize = 16;
 
 /// The kernel stacks links at most this deep. Links from two readings could form a circle.
-const MAX_NESTING: u8 = 8;
+pub(super) const MAX_NESTING: u8 = 8;
 
 /// For each link, the links of which it needs one.
 type LowerLinks<'a> = HashMap<InterfaceIndex, Vec<&'a Link>>;
@@ -42,11 +42,14 @@ pub fn carriers(links: &[&Link], uplinks: &Uplinks) -> Vec<(bool, u32)> {
         }
     }
     for &link in links {
-        let needed = match link.vlan {
-            Some(vlan) => vlan.parent.and_then(|parent| by_index.get(&parent)).map(|&of| vec![of]),
-            None => link.is_bridge.then(|| uplinks.of(link, links)),
+        let named = link.lower.and_then(|index| by_index.get(&index));
+        let needed = match named {
+            // The two ends of a pair name each other, and neither is below the other.
+            Some(&named) if named.lower != Some(link.index) => vec![named],
+            _ if link.is_bridge => uplinks.of(link, links),
+            _ => Vec::new(),
         };
-        if let Some(needed) = needed.filter(|needed| !needed.is_empty()) {
+        if !needed.is_empty() {
             lower.insert(link.index, needed);
         }
     }
@@ -61,7 +64,7 @@ fn carrier(link: &Link, lower: &LowerLinks<'_>, depth: u8) -> (bool, u32) {
         return (link.works, link.carrier_changes);
     }
     // Members replace each other, so the short outage of one is none of their master.
-    let has_spares = below.len() > 1 || link.vlan.is_none() && !link.is_bridge;
+    let has_spares = below.len() > 1 || link.lower.is_none() && !link.is_bridge;
     let mut any_works = false;
     let mut changes = link.carrier_changes;
     for member in below {
@@ -77,7 +80,6 @@ fn carrier(link: &Link, lower: &LowerLinks<'_>, depth: u8) -> (bool, u32) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::network::link::Vlan;
 
     #[test]
     fn vlan_on_a_bond_is_down_with_the_last_member() {
@@ -87,8 +89,7 @@ mod tests {
             ..Link::loopback()
         };
         let mut links = [link(2, Some(4)), link(3, Some(4)), link(4, None), link(5, None)];
-        let parent = Some(InterfaceIndex(4));
-        links[3].vlan = Some(Vlan { parent, tag: 7 });
+        links[3].lower = Some(InterfaceIndex(4));
         let working = |links: &[Link; 4]| -> Vec<bool> {
             let carriers = carriers(&links.each_ref(), &Uplinks::default());
             carriers.iter().map(|carrier| carrier.0).collect()
@@ -100,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn vlan_on_a_bridge_is_down_with_the_uplink_but_not_with_a_guest() {
+    fn link_on_a_bridge_is_down_with_the_uplink_but_not_with_a_guest() {
         let link = |index, master: Option<u32>| Link {
             index: InterfaceIndex(index),
             master: master.map(InterfaceIndex),
@@ -111,7 +112,7 @@ mod tests {
             [link(2, Some(3)), link(3, Some(5)), link(4, Some(5)), link(5, None), link(6, None)];
         links[2].is_tap = true;
         links[3].is_bridge = true;
-        links[4].vlan = Some(Vlan { parent: Some(InterfaceIndex(5)), tag: 7 });
+        links[4].lower = Some(InterfaceIndex(5));
         let vlan = |links: &[Link; 5]| carriers(&links.each_ref(), &Uplinks::default())[4];
         links[2].works = false;
         links[2].carrier_changes = 1;
@@ -121,6 +122,19 @@ mod tests {
         assert_eq!(vlan(&links), (true, 2));
         links[0].works = false;
         assert_eq!(vlan(&links), (false, 2));
+    }
+
+    #[test]
+    fn ends_of_a_pair_are_not_below_each_other() {
+        let end = |index, peer, works| Link {
+            index: InterfaceIndex(index),
+            lower: Some(InterfaceIndex(peer)),
+            works,
+            carrier_changes: 1,
+            ..Link::loopback()
+        };
+        let links = [end(2, 3, true), end(3, 2, false)];
+        assert_eq!(carriers(&links.each_ref(), &Uplinks::default()), [(true, 1), (false, 1)]);
     }
 
     #[test]

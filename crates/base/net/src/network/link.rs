@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 use probe_common::index::InterfaceIndex;
 use rtnetlink::packet_route::link::{
     BridgePortState, InfoBridge, InfoBridgePort, InfoData, InfoKind, InfoPortData, InfoVlan,
-    LinkAttribute, LinkFlags, LinkInfo, LinkLayerType, LinkMessage, VlanProtocol,
+    InfoVxlan, LinkAttribute, LinkFlags, LinkInfo, LinkLayerType, LinkMessage, VlanProtocol,
 };
 
 /// The index of the loopback interface, which is the same in every network namespace.
@@ -39,6 +39,8 @@ pub struct Link {
     pub mtu: u32,
     /// Set if it is a VLAN on another interface.
     pub vlan: Option<Vlan>,
+    /// The link in this namespace that it names as its base, as a VLAN, a macvlan or a tunnel does.
+    pub lower: Option<InterfaceIndex>,
     /// The bond or the bridge that it is a member of.
     pub master: Option<InterfaceIndex>,
 }
@@ -81,6 +83,7 @@ impl Link {
             ethernet: None,
             mtu: 65_536,
             vlan: None,
+            lower: None,
             master: None,
         }
     }
@@ -117,9 +120,9 @@ impl Link {
             ethernet: None,
             mtu: 0,
             vlan: None,
+            lower: None,
             master: None,
         };
-        let mut parent = None;
         let mut is_elsewhere = false;
         for attribute in message.attributes {
             match attribute {
@@ -129,7 +132,7 @@ impl Link {
                 LinkAttribute::Address(address) if is_ethernet => {
                     link.ethernet = address.as_slice().try_into().ok();
                 }
-                LinkAttribute::Link(index) => parent = Some(InterfaceIndex(index)),
+                LinkAttribute::Link(index) => link.lower = Some(InterfaceIndex(index)),
                 LinkAttribute::Controller(index) => link.master = Some(InterfaceIndex(index)),
                 LinkAttribute::LinkNetNsId(_) => is_elsewhere = true,
                 LinkAttribute::LinkInfo(infos) => {
@@ -139,12 +142,16 @@ impl Link {
                     link.works &= !infos.iter().any(is_blocked_port);
                     link.filters_vlans = infos.iter().any(filters_vlans);
                     link.vlan = vlan(&infos);
+                    link.lower = link.lower.or_else(|| infos.iter().find_map(base_of_vxlan));
                 }
                 _ => {}
             }
         }
+        if is_elsewhere {
+            link.lower = None;
+        }
         if let Some(vlan) = &mut link.vlan {
-            vlan.parent = vlan.parent.and(parent).filter(|_| !is_elsewhere);
+            vlan.parent = vlan.parent.and(link.lower);
         }
         link
     }
@@ -166,6 +173,17 @@ pub(super) fn xdp_cpu_limit(folder: &Path) -> Option<u32> {
 
 fn filters_vlans(info: &LinkInfo) -> bool {
     matches!(info, LinkInfo::Data(InfoData::Bridge(data)) if data.contains(&InfoBridge::VlanFiltering(true)))
+}
+
+/// A VXLAN names its lower link in an attribute of its own.
+fn base_of_vxlan(info: &LinkInfo) -> Option<InterfaceIndex> {
+    let LinkInfo::Data(InfoData::Vxlan(data)) = info else {
+        return None;
+    };
+    data.iter().find_map(|attribute| match attribute {
+        InfoVxlan::Link(index) => Some(InterfaceIndex(*index)),
+        _ => None,
+    })
 }
 
 /// Returns whether a bridge does not forward by this port. STP waits 30 s after a carrier returns.

@@ -39,6 +39,10 @@ const MIN_WINDOW: Duration = Duration::from_secs(1);
 
 /// The counters in which drivers report a full ring. Those of most cloud machines set none of them,
 /// see `docs/drivers.md`. `rx_dropped` is left out: it also counts frames of unknown protocols.
+///
+/// In Linux 6.12, `ena`, `iavf`, `ice`, `mana`, `virtio_net` and `vmxnet3` set at most
+/// `rx_dropped`. `ixgbe` shows a full ring only in `rx_no_dma_resources` of `ethtool -S`, and `gve`
+/// and `hv_netvsc` in no counter of the interface.
 const LOSS_COUNTERS: [&str; 3] = ["rx_missed_errors", "rx_over_errors", "rx_fifo_errors"];
 
 /// The capacity of a veth's ring. A veth reports only `rx_dropped`, which can mean a full ring only if at least this many frames

@@ -1,6 +1,6 @@
 //! The neighbours of this machine: the Ethernet addresses that ARP and neighbour discovery have found.
 
-use std::net::IpAddr;
+use std::{net::IpAddr, time::Duration};
 
 use probe_common::index::InterfaceIndex;
 use rtnetlink::packet_route::{
@@ -24,6 +24,8 @@ pub struct Neighbour {
     /// Whether an administrator or a routing daemon has set the entry. Such entries need no
     /// requests, and do not count towards the limit of the table.
     pub is_static: bool,
+    /// How long ago it last answered, if the kernel takes it for reachable.
+    pub answered: Option<Duration>,
 }
 
 /// A change of neighbours.
@@ -36,6 +38,9 @@ pub enum NeighbourUpdate {
 }
 
 impl Neighbour {
+    /// The unit of an entry's ages, `1 / USER_HZ`.
+    pub const CLOCK_TICK: Duration = Duration::from_millis(10);
+
     /// Reads an `RTM_NEWNEIGH` message, if it is about an IP address.
     pub(super) fn read(message: &NeighbourMessage) -> Option<Self> {
         let header = &message.header;
@@ -45,6 +50,7 @@ impl Neighbour {
         }
         let mut address = None;
         let mut mac = None;
+        let mut answered = None;
         for attribute in &message.attributes {
             match attribute {
                 NeighbourAttribute::Destination(NeighbourAddress::Inet(v4)) => {
@@ -55,6 +61,11 @@ impl Neighbour {
                 }
                 NeighbourAttribute::LinkLayerAddress(bytes) => {
                     mac = bytes.as_slice().try_into().ok();
+                }
+                NeighbourAttribute::CacheInfo(ages)
+                    if header.state == NeighbourState::Reachable =>
+                {
+                    answered = Some(Self::CLOCK_TICK * ages.confirmed);
                 }
                 _ => {}
             }
@@ -72,6 +83,7 @@ impl Neighbour {
             address: address?,
             mac: mac.filter(|_| is_usable),
             at_rest,
+            answered,
             is_static: header.state == NeighbourState::Permanent
                 || header.flags.contains(NeighbourFlags::ExtLearned),
         })
@@ -79,7 +91,7 @@ impl Neighbour {
 
     /// Returns the entry as it is after the kernel has removed it.
     pub(super) fn gone(self) -> Self {
-        Self { mac: None, at_rest: false, is_static: false, ..self }
+        Self { mac: None, at_rest: false, is_static: false, answered: None, ..self }
     }
 
     /// Returns the message that makes the kernel check a neighbour now: it sends a request, keeps the Ethernet address meanwhile,

@@ -1,6 +1,6 @@
 //! Reads the whole network configuration through `rtnetlink`.
 
-use std::{future::ready, time::Duration};
+use std::{future::ready, sync::Once, time::Duration};
 
 use anyhow::Context as _;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
@@ -95,11 +95,18 @@ where
 
 /// One entry, such as a link whose alias is not UTF-8, must not cost all others.
 fn is_malformed<T>(entry: &Result<T, Error>) -> bool {
+    // Each change of the network reads the entry again.
+    static WARNING: Once = Once::new();
     let Err(Error::NetlinkProtoError(NetlinkProtoError::MalformedMessage { error, .. })) = entry
     else {
         return false;
     };
-    tracing::debug!("netlink: skipping an entry: {error}");
+    WARNING.call_once(|| {
+        tracing::warn!(
+            "netlink: skipping a link, route or neighbour that cannot be read, so its failure \
+             goes unnoticed: {error}"
+        );
+    });
     true
 }
 

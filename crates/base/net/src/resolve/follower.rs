@@ -68,7 +68,7 @@ impl NameFollower {
         Self { wanted, rechecks, addresses, vanished }
     }
 
-    /// Returns the names that keep an address which DNS has withdrawn. The allocation changes only with the content.
+    /// Returns the names that DNS has no address for. The allocation changes only with the content.
     pub fn vanished(&self) -> Arc<VanishedNames> {
         self.vanished.borrow().clone()
     }
@@ -96,7 +96,7 @@ impl NameFollower {
         self.wanted.send_modify(|wanted| wanted.retries += 1);
     }
 
-    /// Waits for new addresses.
+    /// Waits for new addresses, or for a change of the vanished names.
     ///
     /// # Errors
     /// If the task has ended, which only a panic can cause.
@@ -173,10 +173,6 @@ impl LookupTask {
                 _ = check.tick() => {
                     if self.read_system() {
                         self.read_hosts_file();
-                    }
-                    let vanished = self.names.vanished();
-                    if vanished != **self.vanished.borrow() {
-                        self.vanished.send_replace(vanished.into());
                     }
                 }
                 Some(name) = suspects.recv() => self.names.recheck(&name),
@@ -267,6 +263,10 @@ impl LookupTask {
         if moved.len() > MAX_LOGGED {
             let more = moved.len() - MAX_LOGGED;
             tracing::info!(count = more, "{more} more names have new addresses");
+        }
+        let vanished = self.names.vanished();
+        if vanished != **self.vanished.borrow() {
+            self.vanished.send_replace(vanished.into());
         }
         self.found.send_replace(Arc::new(self.names.addresses()));
     }

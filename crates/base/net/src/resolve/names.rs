@@ -47,7 +47,7 @@ struct LookedUpName {
     is_certain: bool,
     /// Why the last lookup returned no address.
     failure: Option<Unresolved>,
-    /// Since when DNS has said that the name has no address, although it had one.
+    /// Since when DNS has said that the name has no address.
     vanished: Option<Instant>,
     /// Failed lookups in a row.
     failures: u32,
@@ -74,7 +74,7 @@ impl LookedUpName {
     }
 }
 
-/// The names that had an address and no longer exist, in lower case, each with the time of that news.
+/// The names that DNS has no address for, in lower case, each with the time of that news.
 pub type VanishedNames = HashMap<Arc<str>, Instant>;
 
 /// The addresses of names, as far as they are known.
@@ -184,6 +184,7 @@ impl Names {
         let before = known.address;
         let other_before = known.other;
         let had_failed = known.failure.take();
+        let had_vanished = known.vanished;
         // A partial answer never moves a host. But some names, as in mDNS, get only doubtful
         // answers. Such a name follows them, except from IPv4 to IPv6.
         let ipv4 = before.filter(IpAddr::is_ipv4);
@@ -220,7 +221,7 @@ impl Names {
             }
             Err(failure) => {
                 let pause = RETRY * 2_u32.pow(known.failures.min(4));
-                if before.is_some() && !matches!(failure, Unresolved::NoAnswer(_)) {
+                if !matches!(failure, Unresolved::NoAnswer(_)) {
                     known.vanished.get_or_insert(now);
                 }
                 known.failures += 1;
@@ -228,6 +229,7 @@ impl Names {
                 spread(name, pause.min(MAX_RETRY))
             }
         };
+        self.has_new_sets |= known.vanished != had_vanished;
         let due = now + pause;
         if let Some(due) = known.due.replace(due) {
             self.queue.remove(&(due, name.clone()));
@@ -242,7 +244,7 @@ impl Names {
         }
     }
 
-    /// Returns whether [`Addresses::all`] has changed since the last call.
+    /// Returns whether [`Addresses::all`] or [`Self::vanished`] has changed since the last call.
     pub fn take_new_sets(&mut self) -> bool {
         std::mem::take(&mut self.has_new_sets)
     }
@@ -259,7 +261,7 @@ impl Names {
         Addresses { probed: probed.collect(), all: Arc::new(all.collect()) }
     }
 
-    /// Returns the names that keep an address which DNS has withdrawn.
+    /// Returns the names that DNS has no address for. Those that had one keep it.
     pub fn vanished(&self) -> VanishedNames {
         let known = self.known.iter();
         let vanished = known.filter_map(|(name, known)| Some((name.clone(), known.vanished?)));

@@ -255,8 +255,9 @@ impl JobTarget {
     /// Adds it to a group with this address. One of a list gets only a comment if the monitor would skip it.
     pub fn add_to(&self, group: &mut ImportedGroup, address: &str) {
         let name = self.label("instance");
-        let virtual_host =
-            self.label(HOSTNAME).filter(|_| matches!(group.probe, Probe::Http | Probe::Tls));
+        let virtual_host = self
+            .label(HOSTNAME)
+            .filter(|_| matches!(group.probe, Probe::Http | Probe::Tls | Probe::Dialogue));
         if self.is_listed {
             return group.check_listed(address, virtual_host, name);
         }

@@ -64,7 +64,7 @@ pub fn groups(job: &ScrapeJob<'_>, modules: &[ProbeModule]) -> Vec<ImportedGroup
     if takes_lists {
         name_unread(job, modules, &mut left_out);
     } else {
-        job.refuse_lists("no icmp, tcp or http module that can be imported", &mut left_out);
+        job.refuse_lists("no icmp, tcp, http or dns module that can be imported", &mut left_out);
     }
     match groups.first_mut() {
         Some(first) => first.take_notes(left_out),

@@ -126,7 +126,12 @@ pub(super) fn peak(records: &[Arc<ActionRecord>]) -> usize {
     peak
 }
 
-/// Says that no host is drained any more.
-pub(super) const fn ended_text(has_several_hosts: bool) -> &'static str {
-    if has_several_hosts { "all drains were lifted" } else { "the drain was lifted" }
+/// Says that the drains of an incident have ended. Beside further drains in its groups, that must
+/// not sound as if no host were drained.
+pub(super) const fn ended_text(has_several_hosts: bool, has_further: bool) -> &'static str {
+    match (has_several_hosts, has_further) {
+        (false, _) => "the drain was lifted",
+        (true, false) => "all drains were lifted",
+        (true, true) => "earlier drains were lifted",
+    }
 }

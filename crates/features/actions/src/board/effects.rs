@@ -1,7 +1,7 @@
 //! The rules in effect for a host: "drained since 12:51", "rule restart held back by `at_most`".
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, OnceLock},
 };
 
@@ -32,15 +32,23 @@ pub enum RuleLimit {
     PerMinute,
     /// No host of the group is up, so its failed hosts stay in service and get no command.
     NoneUp,
+    /// The host is part of a mass failure of a gateway or an interface, so it gets no command.
+    MassFailure,
 }
 
 impl RuleLimit {
+    /// Returns whether the fault may be in the monitor or the network.
+    pub(crate) const fn is_for_shared_failure(self) -> bool {
+        matches!(self, Self::NoneUp | Self::MassFailure)
+    }
+
     /// Says that this limit holds a rule back.
     pub(super) fn text(self, rule: &str) -> String {
         let reason = match self {
             Self::AtMost => " by at_most",
             Self::PerMinute => " by per_minute",
             Self::NoneUp => ", because no host of the group is up",
+            Self::MassFailure => " by a mass failure",
         };
         format!("rule {rule} held back{reason}")
     }
@@ -56,8 +64,8 @@ pub struct RuleEffects {
     held_back: Vec<(Subject, RuleLimit)>,
     /// The positions in `held_back`. Readers build it, so that it delays no action.
     by_target: OnceLock<foldhash::HashMap<TargetId, Vec<usize>>>,
-    /// The groups in which [`RuleLimit::NoneUp`] holds the rule back. Readers build this too.
-    silent_groups: OnceLock<BTreeSet<Arc<str>>>,
+    /// The groups in which a shared failure holds the rule back. Readers build this too.
+    silent_groups: OnceLock<BTreeMap<Arc<str>, RuleLimit>>,
     /// The number of each active subject's host.
     hosts: FleetCache<Vec<Option<TargetIndex>>>,
 }
@@ -118,12 +126,12 @@ impl RuleEffects {
         found
     }
 
-    fn silent_groups(&self) -> &BTreeSet<Arc<str>> {
+    fn silent_groups(&self) -> &BTreeMap<Arc<str>, RuleLimit> {
         self.silent_groups.get_or_init(|| {
-            let mut groups = BTreeSet::new();
+            let mut groups = BTreeMap::new();
             for (subject, limit) in &self.held_back {
-                if *limit == RuleLimit::NoneUp && !self.active.contains(subject) {
-                    groups.insert(subject.target().group.clone());
+                if limit.is_for_shared_failure() && !self.active.contains(subject) {
+                    groups.insert(subject.target().group.clone(), *limit);
                 }
             }
             groups
@@ -238,13 +246,31 @@ impl ActionBoard {
         })
     }
 
-    /// Says of each command or webhook that it waits, if one of these groups is silent as a whole.
+    /// Returns whether a host of these groups is drained now.
+    pub(super) fn has_drains_in(&self, groups: &BTreeSet<String>) -> bool {
+        let rules = self.effects.load();
+        rules.iter().filter(|rule| rule.method == ActionMethod::Drain).any(|rule| {
+            let mut active = rule.active.iter();
+            // The log has the end of a drain a moment before the effects do.
+            active.any(|subject| {
+                groups.contains(&*subject.target().group)
+                    && !rule.current_run(subject, &self.log).is_empty()
+            })
+        })
+    }
+
+    /// Says of each command or webhook that it waits, if one of these groups has a shared failure.
     pub(super) fn waiting_rules(&self, groups: &BTreeSet<String>) -> Vec<String> {
         let rules = self.effects.load();
         let rules = rules.iter().filter(|rule| rule.method != ActionMethod::Drain);
         let texts = rules.filter_map(|rule| {
-            let group = rule.silent_groups().iter().find(|group| groups.contains(&***group))?;
-            Some(format!("no host of group {group} is up, so rule {} was held back", rule.rule))
+            let mut silent = rule.silent_groups().iter();
+            let (group, limit) = silent.find(|(group, _)| groups.contains(&***group))?;
+            let reason = match limit {
+                RuleLimit::MassFailure => format!("the network to group {group} may have failed"),
+                _ => format!("no host of group {group} is up"),
+            };
+            Some(format!("{reason}, so rule {} was held back", rule.rule))
         });
         texts.collect()
     }

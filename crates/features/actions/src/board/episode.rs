@@ -131,20 +131,29 @@ impl ActionBoard {
         let mut keys: Vec<_> = named.chain(self.unnamed_members(incident, end)).collect();
         let mut seen = HashSet::default();
         keys.retain(|&key| seen.insert(key));
-        let earlier = earlier_outages(others, headline.since);
-        let runs = keys.into_iter().flat_map(|key| {
-            let since = |run: &[Arc<ActionRecord>]| {
-                (run[0].time <= recovered && is_related(run, incident)).then_some(headline.since)
-            };
-            let is_claimed = |run: &[Arc<ActionRecord>]| {
-                earlier.get(&run[0].target).into_iter().flatten().any(|outage| {
-                    Some(run[run.len() - 1].time) <= outage.headline.ended
-                        && is_related(run, outage)
-                })
-            };
-            self.of_outage(self.log.of_key(key), since, is_claimed)
-        });
-        let mut records: Records = runs.flatten().filter(|record| record.time < end).collect();
+        let hosts = keys.into_iter().map(|key| self.log.of_key(key));
+        let hosts: Vec<_> = hosts.filter(|records| !records.is_empty()).collect();
+        let earlier = earlier_outages(others, incident, &hosts);
+        // Returns until when a run belongs to an earlier incident.
+        let claimed_until = |run: &[Arc<ActionRecord>]| {
+            let outages = earlier.get(&run[0].target).into_iter().flatten();
+            let related = outages.filter(|outage| is_related(run, outage));
+            let end = related.map(|outage| outage.headline.ended.unwrap_or(u64::MAX)).max()?;
+            Some(end.min(headline.since.saturating_sub(CLOCK_ERROR)))
+        };
+        let since = |run: &[Arc<ActionRecord>]| {
+            (run[0].time <= recovered && is_related(run, incident)).then_some(headline.since)
+        };
+        let is_claimed =
+            |run: &[Arc<ActionRecord>]| Some(run[run.len() - 1].time) <= claimed_until(run);
+        let mut records = Records::new();
+        for run in hosts.into_iter().flat_map(|host| self.of_outage(host, since, is_claimed)) {
+            // A command can repeat through several incidents. A drain is a state, and holds in each.
+            let is_drain = run[0].method == ActionMethod::Drain;
+            let claimed = if is_drain { None } else { claimed_until(&run) };
+            records
+                .extend(run.into_iter().filter(|one| Some(one.time) > claimed && one.time < end));
+        }
         records.sort_by_key(|record| record.time);
         records
     }
@@ -165,17 +174,24 @@ impl ActionBoard {
     }
 }
 
-/// Returns the outages of each host that were closed shortly before `since`.
-fn earlier_outages(incidents: &Incidents, since: u64) -> HashMap<&TargetId, Vec<&Incident>> {
+/// Returns the outages that began before an incident and are over, for each of the hosts that have
+/// these records. One that has recovered may still be open.
+fn earlier_outages<'a>(
+    all: &'a Incidents,
+    incident: &Incident,
+    hosts: &[Records],
+) -> HashMap<&'a TargetId, Vec<&'a Incident>> {
     let mut outages = HashMap::<_, Vec<&Incident>>::default();
-    for incident in incidents.ended() {
-        let end = incident.headline.ended.unwrap_or_default();
-        if end.saturating_add(RELAPSE) < since {
-            break;
-        }
-        if end <= since && incident.headline.kind.is_outage() {
-            for host in &incident.members {
-                outages.entry(host).or_default().push(incident);
+    let Some(oldest) = hosts.iter().map(|records| records[0].time).min() else {
+        return outages;
+    };
+    let hosts: HashSet<_> = hosts.iter().map(|records| &records[0].target).collect();
+    let recovered = all.open.iter().filter(|open| open.recovered.is_some());
+    let ended = all.ended().take_while(|ended| ended.headline.ended >= Some(oldest));
+    for other in recovered.chain(ended) {
+        if other.headline.since < incident.headline.since && other.headline.kind.is_outage() {
+            for host in other.members.iter().filter(|host| hosts.contains(host)) {
+                outages.entry(host).or_default().push(other);
             }
         }
     }

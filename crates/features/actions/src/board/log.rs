@@ -121,9 +121,14 @@ impl ActionLog {
         found.map(|(&position, record)| (position, record.clone())).collect()
     }
 
-    /// Returns the records of a host and its services, or of an incident, oldest first.
+    /// Returns the records of a host and its services, oldest first.
     pub fn of_target(&self, target: &TargetId) -> Vec<Arc<ActionRecord>> {
         self.of_key(target.key())
+    }
+
+    /// Returns the records of the rules on incidents for the incident with this id, oldest first.
+    pub fn of_incident(&self, id: &str) -> Vec<Arc<ActionRecord>> {
+        self.of_target(&TargetId { group: "".into(), target: id.into() })
     }
 
     /// Works like [`Self::of_target`], for a [`TargetId::key`].

@@ -160,9 +160,57 @@ fn restarts_of_an_incident_that_has_closed_are_not_counted_again() {
     let text = || live.incident_report(&outage_of(&["a"])).tried.unwrap().text;
     assert_eq!(text(), "rule restart ran 3 times");
     let mut earlier = outage_of(&["a"]);
+    earlier.headline.since = SINCE - 100_000;
     earlier.headline.ended = Some(SINCE - 50_000);
     live.incidents.publish(Vec::new(), vec![earlier.into()]);
     assert_eq!(text(), "rule restart ran once");
+}
+
+#[test]
+fn command_that_repeats_through_two_incidents_counts_for_each_in_its_time() {
+    // The earlier incident is still open, or has closed long before, shortly before, or afterwards.
+    for ended in [None, Some(-600), Some(-50), Some(100)] {
+        let live = sample().live;
+        let board = ActionBoard::attach(&live);
+        board.log.add(record("a", -1_000, Command, Started));
+        for second in [-990, -980, 60, 70] {
+            board.log.add(record("a", second, Command, Repeated));
+        }
+        let mut earlier = closed(outage_of(&["a"]), -900);
+        earlier.headline.since = SINCE - 1_010_000;
+        earlier.headline.ended = ended.map(|second| SINCE.saturating_add_signed(1_000 * second));
+        let earlier = vec![Arc::new(earlier)];
+        match ended {
+            Some(_) => live.incidents.publish(Vec::new(), earlier),
+            None => live.incidents.publish(earlier, Vec::new()),
+        }
+        let tried = live.incident_report(&outage_of(&["a"])).tried.unwrap();
+        assert_eq!(tried.text, "rule restart ran twice", "{ended:?}");
+    }
+}
+
+#[test]
+fn ended_incident_says_when_its_first_message_arrived() {
+    let cases: [(&[_], _); 6] = [
+        (&[], "opened at 04:26:40, no message recorded"),
+        (&[Started, Ended, Failed], "restart at 04:26:41"),
+        (&[Started, Started, Failed], "restart at 04:26:41"),
+        (&[Started, Failed, Repeated, Ended], "restart at 04:26:43"),
+        (&[Started, Repeated, Failed, Ended], "restart failed at 04:26:41"),
+        (&[Started, Failed, Repeated, Failed, Ended], "restart failed at 04:26:41"),
+    ];
+    for (steps, expected) in cases {
+        let live = sample().live;
+        let board = ActionBoard::attach(&live);
+        for (second, &step) in (1..).zip(steps) {
+            let target = TargetId { group: "".into(), target: "i".into() };
+            board.log.add(ActionRecord { target, ..record("", second, Command, step) });
+        }
+        let mut incident = closed(outage_of(&["a"]), 60);
+        incident.headline.opened = SINCE;
+        let notified = live.incident_report(&incident).notified.unwrap();
+        assert_eq!(notified.sentence(time_of_day), expected);
+    }
 }
 
 fn drains(board: &ActionBoard, names: &[&str]) {

@@ -71,8 +71,7 @@ impl ActionBoard {
         fleet: &Fleet,
     ) -> Vec<IncidentAction> {
         let headline = &incident.headline;
-        let mut records =
-            self.log.of_target(&TargetId { group: "".into(), target: headline.id.as_str().into() });
+        let mut records = self.log.of_incident(&headline.id);
         if headline.is_of_hosts() || headline.short_group().is_some() {
             records.extend(self.of_members(incident, others));
             records.sort_by_key(|record| record.time);

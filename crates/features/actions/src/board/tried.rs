@@ -64,8 +64,12 @@ impl ActionBoard {
             (attempts.last, attempts.runs, text)
         });
         let ends = drains.ends();
-        let ended = ends.iter().map(|end| end.time).max().map(|time| {
-            let text = drains::ended_text(has_several_hosts(incident));
+        let last_end = ends.iter().map(|end| end.time).max();
+        // The hosts that have passed to another incident may be drained still.
+        let last_end = if incident.successors.is_empty() { last_end } else { None };
+        let ended = last_end.map(|time| {
+            let has_further = is_open && self.has_drains_in(&incident.groups);
+            let text = drains::ended_text(has_several_hosts(incident), has_further);
             if !is_open {
                 return (time, text.to_owned());
             }

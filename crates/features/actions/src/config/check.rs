@@ -1,6 +1,5 @@
 //! What actions cover.
 
-mod programs;
 mod triggers;
 
 use std::fmt::{self, Write as _};
@@ -10,12 +9,8 @@ use heartprobe_values::{
     duration::show,
     table::{Alignment, write_table},
 };
-use heartprobe_verdicts::verdict::State;
 
-use crate::{
-    Action, ActionRule, ActionRules, RuleCoverage, Trigger, decision::silence::lone_hosts,
-    kinds::rule_targets::RuleTargets,
-};
+use crate::{ActionRules, RuleCoverage, Trigger};
 
 /// Targets that are named of each action.
 const NAMED: usize = 3;
@@ -60,32 +55,13 @@ impl fmt::Display for ActionReport<'_> {
                 .map(|(name, _)| &**name)
                 .collect();
             alone.sort_unstable();
-            if let Action::File(file) = &rule.action
-                && let Err(error) =
-                    file.render(rule, self.fleet, &RuleTargets::default(), |_| State::Up)
-            {
+            // A running monitor reports the failure of the real file.
+            if let Some(error) = super::fit::file_error(rule, self.fleet) {
                 writeln!(warnings, "warning: action {}: {error}", rule.name)?;
             }
-            for missing in programs::missing(&rule.action) {
-                writeln!(warnings, "warning: action {}: {missing}", rule.name)?;
-            }
-            for service in self.missing_services(rule, &coverage) {
-                writeln!(
-                    warnings,
-                    "warning: action {}: none of its hosts has the service {service}; check the name, or add it to the group's services",
-                    rule.name
-                )?;
-            }
-            for host in self.unconfirmable(rule, &coverage) {
-                writeln!(
-                    warnings,
-                    "warning: action {} never acts when {host} dies, because the monitor pings no other host of that group across the network; write at_most: 100% to act on it",
-                    rule.name
-                )?;
-            }
-            if coverage.groups.is_empty() {
-                writeln!(warnings, "warning: action {} covers no target", rule.name)?;
-            } else if !alone.is_empty() && rule.trigger == Trigger::Verdicts {
+            // A rule that is left with no group at all has a warning of the monitor.
+            let is_partly_idle = (1..coverage.groups.len()).contains(&alone.len());
+            if is_partly_idle && rule.trigger == Trigger::Verdicts {
                 writeln!(
                     warnings,
                     "warning: action {} never acts on the last target of a group, and has only one in: {}; write at_most: 100% to act on it",
@@ -104,28 +80,6 @@ impl fmt::Display for ActionReport<'_> {
 }
 
 impl ActionReport<'_> {
-    /// Returns the services that should decide about the rule's hosts, but that none of them has.
-    fn missing_services<'a>(&self, rule: &'a ActionRule, coverage: &RuleCoverage) -> Vec<&'a str> {
-        let is_missing = |name: &&str| {
-            let hosts = coverage.targets.iter();
-            let mut services = hosts.flat_map(|&host| self.fleet.services_of(host));
-            !coverage.targets.is_empty() && services.all(|(_, service)| *service.name != **name)
-        };
-        let names = rule.scope.services.iter().map(|name| &**name);
-        names.filter(is_missing).collect()
-    }
-
-    /// Returns the covered hosts whose death the rule would take for the silence of their group.
-    fn unconfirmable(&self, rule: &ActionRule, coverage: &RuleCoverage) -> Vec<String> {
-        if !rule.doubts(State::Dead) {
-            return Vec::new();
-        }
-        let mut hosts = lone_hosts(self.fleet);
-        hosts.retain(|host| coverage.targets.binary_search(host).is_ok());
-        let targets = hosts.into_iter().filter_map(|host| self.fleet.target(host));
-        targets.map(|target| self.fleet.shown(self.fleet.id_of(target)).to_string()).collect()
-    }
-
     /// Returns how many targets or services there are, with the first names.
     fn covered(&self, coverage: &RuleCoverage) -> String {
         let targets = coverage.targets.iter().filter_map(|&index| self.fleet.target(index));

@@ -1,13 +1,20 @@
 //! What actions do: a key for each kind.
 
-use std::{collections::BTreeMap, net::SocketAddr, ops::RangeInclusive, time::Duration};
+use std::{
+    collections::BTreeMap, net::SocketAddr, num::NonZeroU16, ops::RangeInclusive, time::Duration,
+};
 
 use heartprobe_os as system;
 use heartprobe_yaml::{Field, keys};
 use hickory_resolver::proto::rr::Name;
+use minijinja::value::Serde;
 
 use super::webhook;
-use crate::{Action, ActionCommand, AgentCheck, DnsZone, Haproxy, RenderedFile, Template};
+use crate::{
+    Action, ActionCommand, AgentCheck, DnsZone, Haproxy, RenderedFile, Template, Trigger, Webhook,
+    kinds::file::FileValues,
+    orders::{event::KEYS, sample::samples},
+};
 
 /// Reads the value of the key that names a kind of action.
 type Reader = fn(&Field<'_>) -> Option<Action>;
@@ -70,6 +77,24 @@ pub(super) fn read(rule: &Field<'_>) -> Option<Action> {
     read(&rule.key(kind))
 }
 
+/// Reports a template about events that no event can fill in.
+pub(super) fn try_template(rule: &Field<'_>, action: &Action, trigger: &Trigger) {
+    let (key, template) = match action {
+        Action::Webhook(Webhook { body: Some(body), .. }) => ("body", body),
+        Action::Haproxy(haproxy) => ("server", &haproxy.server),
+        _ => return,
+    };
+    let tried = samples(trigger).iter().try_for_each(|event| template.check(Serde(event)));
+    let kind = rule.key(action.name());
+    let field = kind.key(key);
+    field.accept(tried);
+    if key == "server" {
+        for name in template.names().iter().filter(|name| !KEYS.contains(&name.as_str())) {
+            field.report(format!("no event has the key {name}; there are {}", KEYS.join(", ")));
+        }
+    }
+}
+
 fn read_agent_check(field: &Field<'_>) -> Option<Action> {
     let keys = AgentCheckKeys::read(field)?;
     let advice = "write the address that HAProxy connects to";
@@ -123,23 +148,29 @@ fn read_file(field: &Field<'_>) -> Option<Action> {
     }
     let path = keys.path.required("write the file to be written");
     let path = path.and_then(Field::file);
-    Some(Action::File(RenderedFile {
-        template: read_template(&keys.template)?,
-        path: path?,
-        values,
-        reload,
-    }))
+    let template = read_template(&keys.template, &values)?;
+    Some(Action::File(RenderedFile { template, path: path?, values, reload }))
 }
 
 /// Reads the name of a built-in template, or of a file with a template.
-fn read_template(field: &Field<'_>) -> Option<Template> {
+fn read_template(field: &Field<'_>, values: &BTreeMap<String, String>) -> Option<Template> {
     let choices = "nginx, envoy, prometheus, or a file of your own";
     let name = field.required(&format!("write {choices}"))?.text()?;
     if let Some((_, source)) = TEMPLATES.iter().find(|(known, _)| *known == name) {
+        if values.get("port").is_none_or(|port| port.parse::<NonZeroU16>().is_err()) {
+            field.report("needs the port of your service; write values: {port: 8080} under file");
+        }
         return field.accept(Template::parse(source));
     }
     match system::text::read(&field.folder.join(name), MAX_TEMPLATE_BYTES) {
-        Ok(source) => field.accept(Template::parse(&source)),
+        Ok(source) if source.trim().is_empty() => {
+            field.refuse(format!("{name} is empty, and so the file would be; write the template"))
+        }
+        Ok(source) => {
+            let template = field.accept(Template::parse(&source))?;
+            field.accept(template.check(Serde(FileValues::sample(values))))?;
+            Some(template)
+        }
         Err(error) => {
             field.refuse(format!("cannot read {name}: {error}; there are also {choices}"))
         }

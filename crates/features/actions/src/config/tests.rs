@@ -32,6 +32,74 @@ fn rule_has_safe_defaults() {
     );
 }
 
+/// Returns a configuration with one rule, and the hosts web-1 and web-2 with the service `app`.
+fn shop(more_groups: &str, rule: &str) -> String {
+    format!(
+        "keys: none\ngroups: [{{name: web, labels: {{site: fra}}, services: [app], targets: \
+         [{{name: web-1, address: 192.0.2.1}}, {{name: web-2, address: 192.0.2.2}}]}}, \
+         {more_groups}]\nactions: [{{name: a, {rule}}}]"
+    )
+}
+
+fn warnings(text: &str) -> Vec<String> {
+    let config = testing::read(text, &[SECTION]).unwrap();
+    let fleet = config.fleet(&[]).succeed(&Fleet::default(), &[]);
+    config.features.0[0].warnings(&fleet, &config.features)
+}
+
+#[test]
+fn rule_that_selects_nothing_is_refused_unless_discovery_can_help() {
+    let pager = "trigger: incidents, webhook: {url: 'http://a/'}";
+    let drain = "agent_check: {listen: '127.0.0.1:9'}";
+    let listed = "{name: vm, file_sd_configs: [{files: [vm.json]}]}";
+    for (key, value, action, said) in [
+        ("labels", "{site: frq}", pager, "did you mean site: fra?"),
+        ("labels", "{sitr: fra}", drain, "did you mean site: fra?"),
+        ("services", "[ap]", drain, "did you mean app?"),
+        ("targets", "[web1, web2]", drain, "no target named web1, web2"),
+    ] {
+        let rule = format!("{key}: {value}, {action}");
+        let error = says(&shop("", &rule));
+        assert!(error.contains(&format!("actions[0].{key}: ")) && error.contains(said), "{error}");
+        let warnings = warnings(&shop(listed, &rule));
+        assert!(matches!(&*warnings, [only] if only.contains(said)), "{warnings:?}");
+    }
+    assert!(read(&shop(listed, &format!("groups: [web], services: [ap], {drain}"))).is_err());
+}
+
+#[test]
+fn rule_that_works_in_part_has_a_warning() {
+    let drain = "at_most: 100%, agent_check: {listen: '127.0.0.1:9'}";
+    for (rule, said) in [
+        (&*format!("targets: [WEB-1, web2], {drain}"), "it covers no target named web2;"),
+        (&format!("services: [app, sidecar], {drain}"), "has the service sidecar;"),
+        ("targets: [web-1], command: {start: ['true']}", "never acts on the last one"),
+        ("command: {start: [/no/such/program]}", "there is no program"),
+        ("webhook: {url: 'http://a/', body: '{{ cuase }}'}", "did you mean cause?"),
+    ] {
+        let warnings = warnings(&shop("", rule));
+        assert!(matches!(&*warnings, [only] if only.contains(said)), "{warnings:?}");
+    }
+    let body = "{% for n in range(2) %}{{ labels.rack }}{{ incident.id }}{{ n }}{% endfor %}";
+    let rule = format!("labels: {{site: fra}}, webhook: {{url: 'http://a/', body: '{body}'}}");
+    assert_eq!(warnings(&shop("", &rule)), [""; 0]);
+}
+
+#[test]
+fn template_that_cannot_be_rendered_is_refused() {
+    for (rule, said) in [
+        ("webhook: {url: 'http://a/', body: '{{ cause | shorten }}'}", "webhook.body: invalid"),
+        ("haproxy: {socket: /a, server: 'web/{{ target | low }}'}", "haproxy.server: invalid"),
+        ("file: {path: a, template: nginx, values: {prot: 80}}", "write values: {port: 8080}"),
+        ("file: {path: a, template: nginx, values: {port: 808o}}", "needs the port"),
+        ("file: {path: a, template: /dev/null}", "is empty"),
+        ("file: {path: a, template: envoy, values: {port: 80}}", "Envoy accepts one cluster"),
+    ] {
+        let error = says(&shop("{name: db, targets: [db.example.org]}", rule));
+        assert!(error.contains(said), "{error}");
+    }
+}
+
 #[test]
 fn every_mistake_is_reported() {
     let agent = "agent_check: {listen: '127.0.0.1:9'}";
@@ -57,7 +125,8 @@ fn every_mistake_is_reported() {
         ("name: a, command: {start: []}", "expected a program"),
         ("name: a, webhook: {url: 'ftp://a/'}", "expected http://HOST"),
         ("name: a, webhook: {url: 'http://a/', secret: /nonexistent}", "there is no such file"),
-        ("name: a, webhook: {url: 'http://a/', secret: /dev/null}", "expected whsec_"),
+        ("name: a, webhook: {url: 'http://a/', secret: /dev/null}", "the file is empty"),
+        ("name: a, webhook: {url: 'http://a/', secret: /etc/passwd}", "expected whsec_"),
         ("name: a, webhook: {url: 'http://a/', headers: {'a b': c}}", "invalid header"),
         ("name: a, webhook: {body: a}", "write the URL"),
         ("name: a, file: {path: /a}", "write nginx, envoy"),

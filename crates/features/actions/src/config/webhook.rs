@@ -52,7 +52,7 @@ fn read_urls(keys: &WebhookKeys<'_>, format: Option<&MessageFormat>) -> Option<V
     let field = &keys.url;
     if let Some(file) = keys.url_file.given() {
         field.forbid("url_file sets the URL already; remove one of them");
-        return Some(vec![file.accept(http::parse_url(file.secret()?.trim()))?]);
+        return Some(vec![file.accept(http::parse_url(&file.secret()?))?]);
     }
     field.required("write the URL that gets the messages, or url_file")?;
     if !matches!(field.value(), Some(Value::List(_))) {
@@ -98,8 +98,8 @@ fn read_format(keys: &WebhookKeys<'_>) -> Option<MessageFormat> {
     }
     let routing_key = if let Some(inline) = keys.routing_key.given() {
         keys.routing_key_file.forbid(unused);
-        let text = inline.text()?;
-        if text.trim().is_empty() {
+        let text = inline.text()?.trim();
+        if text.is_empty() {
             inline.report("empty; write the integration key of a PagerDuty service");
         }
         text.to_owned()

@@ -3,7 +3,7 @@
 //!
 //! 1. **A command on verdicts starts only on settled evidence** ([`ActionRule::has_evidence`]). So
 //!    does a webhook on verdicts, which may restart a host too. Load balancers do not wait. The
-//!    silence of a whole group is no evidence ([`ActionRule::spares_silent_groups`]).
+//!    silence of a whole group or path is no evidence ([`ActionRule::awaits_others`]).
 //! 2. **A command with `groups` or `labels` follows its hosts**, and not an incident's id
 //!    ([`ActionRule::follows_hosts`], [`ActionRule::is_same_failure`]).
 //! 3. **A command without these keys is a pager**, and gets every incident of its severities
@@ -11,12 +11,16 @@
 
 use heartprobe_fleet::{Fleet, Service, TargetId};
 use heartprobe_incidents::{Headline, Incident, IncidentKind, Lack, Pattern, Rule, Severity};
-use heartprobe_live::{overview::SubjectReading, parent_windows::GRACE};
+use heartprobe_live::{
+    events::Subject,
+    overview::{Overview, SubjectReading},
+    parent_windows::GRACE,
+};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
 
-use super::{observation::Observation, selection::FLAPPING_WAIT};
+use super::{observation::Observation, selection::FLAPPING_WAIT, silence::GroupSilence};
 use crate::{
     Action, ActionRule, MessageFormat, ReportedState, Trigger,
     orders::shared_orders::{ReceiverId, TargetOrders},
@@ -60,9 +64,49 @@ impl ActionRule {
             && !self.action.policy().steers
     }
 
-    /// Returns whether an action may start on a subject, for the first time or again. One that is `unknown` stays as it is.
-    pub(crate) fn may_begin(&self, known: &SubjectReading<'_>) -> bool {
-        !self.waits(known.maintenance.is_some())
+    /// Returns whether a silence holds the rule back for a host, or for its service.
+    pub(crate) fn is_silenced(
+        &self,
+        overview: &Overview<'_>,
+        host: TargetIndex,
+        service: Option<&Service>,
+    ) -> bool {
+        if !self.waits(true) {
+            return false;
+        }
+        let incident = match service {
+            Some(service) => overview.silence_of_service(service),
+            None => overview.silence_of_host(host, |one| self.scope.has_service(one)),
+        };
+        incident.is_some()
+    }
+
+    /// Returns whether the rule skips a subject now, because of maintenance or a silence.
+    pub(crate) fn waits_for(
+        &self,
+        overview: &Overview<'_>,
+        subject: &Subject,
+        known: &SubjectReading<'_>,
+    ) -> bool {
+        let service = match subject {
+            Subject::Target(_) => None,
+            Subject::Service(id) => {
+                let mut services = overview.fleet.services_of(known.index).map(|(_, one)| one);
+                services.find(|service| service.name == id.service)
+            }
+        };
+        self.waits(known.maintenance.is_some()) || self.is_silenced(overview, known.index, service)
+    }
+
+    /// Returns whether an action may start on a subject, for the first time or again. One that is
+    /// `unknown` stays as it is.
+    pub(crate) fn may_begin(
+        &self,
+        overview: &Overview<'_>,
+        subject: &Subject,
+        known: &SubjectReading<'_>,
+    ) -> bool {
+        !self.waits_for(overview, subject, known)
             && (self.reason_for(known).is_some() || !known.verdict.state().is_up())
     }
 
@@ -89,8 +133,8 @@ impl ActionRule {
     /// Returns whether the verdict on a host, or on its service, is reliable enough for a start.
     ///
     /// A switch can answer before it forwards, and the only monitor that reached the host may just
-    /// be restarting. Both make a healthy host look dead for a while. So does a group that
-    /// returns host by host, and its hosts may have to boot.
+    /// be restarting. Both make a healthy host look dead for a while. So does the old verdict of
+    /// a host that is listed again.
     pub(crate) fn has_evidence(
         &self,
         observation: &Observation,
@@ -101,16 +145,36 @@ impl ActionRule {
         let is_settled = || {
             let disturbed = observation.last_disturbance(host, service);
             disturbed.is_none_or(|at| now >= at + GRACE)
-        };
-        let is_group_back = || {
-            let outage = observation.silence.last_outage(host);
-            !observation.silence.is_silent(host)
-                && outage.is_none_or(|at| now >= at + GRACE.max(self.wait))
+                && !observation.is_just_added(
+                    host,
+                    if service.is_some() { State::Zombie } else { state },
+                    now,
+                )
         };
         let is_failure = !state.is_up() && self.lists(state);
         observation.is_enough(host, service, state, now)
             && (!is_failure || self.action.policy().steers || is_settled())
-            && (!self.doubts(state) || is_group_back())
+    }
+
+    /// Returns whether it waits because the silence of a host may not be the host's own. After a
+    /// shared silence, hosts return one by one, and may have to boot.
+    pub(crate) fn awaits_others(
+        &self,
+        silence: &GroupSilence,
+        host: TargetIndex,
+        state: State,
+        now: Moment,
+    ) -> bool {
+        self.doubts(state)
+            && (silence.shared_by(host).is_some()
+                || silence.is_pending(host)
+                || silence.last_outage(host).is_some_and(|at| now < at + GRACE.max(self.wait)))
+    }
+
+    /// Returns whether it acts on one target of each group in a shared silence. A webhook may be
+    /// the only notification.
+    pub(crate) fn reports_shared_silence(&self) -> bool {
+        self.action.webhook().is_some()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use heartprobe_fleet::{Fleet, LabelSet, Service, Target, UnreadList};
+use heartprobe_fleet::{Fleet, LabelSet, Service, Target, TargetNames, UnreadList};
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::{ServiceIndex, TargetIndex};
 
@@ -16,7 +16,7 @@ pub struct Scope {
     /// The labels that a target must have.
     pub labels: LabelSet,
     /// Targets by their `target` label.
-    pub targets: Vec<Box<str>>,
+    pub targets: TargetNames,
     /// Names of services, see [`ActionRule::is_about_services`].
     pub services: Vec<Box<str>>,
 }
@@ -47,7 +47,7 @@ impl Scope {
                 let mut labels = fleet.all_labels_of(target);
                 labels.any(|label| label.0 == *name && label.1 == *value)
             })
-            && (self.targets.is_empty() || fleet.is_called_any(target, &self.targets))
+            && (self.targets.is_empty() || self.targets.of(fleet, target).next().is_some())
     }
 }
 

@@ -10,6 +10,8 @@
 //! 6. While every host is in a window, no working host is drained. Such a window silences pages.
 //! 7. A working host is drained only while the dead and the drained hosts together fit the places,
 //!    even if the rule leaves dead hosts to the load balancer.
+//! 8. A dead host needs no place while at least half of the group is up. Below that the monitor may
+//!    be the one that is cut off, so only the dead hosts that are out already stay out without one.
 //!
 //! With `at_most: 100%`, every matching or flapping host is out.
 //!
@@ -245,6 +247,12 @@ impl Pool<'_> {
         let whole = self.hosts.len() + others;
         let none_up = is_limited && !may_serve;
         let all_dead = is_limited && self.count(PoolHost::is_dead) == whole;
+        let is_half_up = 2 * up >= self.size;
+        let has_survivor = self.count(|host| host.is_dead() || host.is_down_in_window()) < whole;
+        let needs_no_place = |host: PoolHost| {
+            matches!(host.health, Health::Dead | Health::CutOff)
+                && (is_half_up || host.is_out && has_survivor)
+        };
         let all_in_window = is_limited && self.count(|host| host.in_window) == whole;
 
         let in_service = |(_, host): &(_, PoolHost)| Placement {
@@ -273,6 +281,11 @@ impl Pool<'_> {
                     Rank::Working if all_in_window => (true, None),
                     _ if all_dead || none_up && rank != Rank::Dead => {
                         (true, Some(RuleLimit::NoneUp))
+                    }
+                    // The dead host uses up a free place, so that no working host gets it.
+                    _ if needs_no_place(host) => {
+                        free = free.saturating_sub(1);
+                        (false, None)
                     }
                     _ if is_limited && is_needed || free == 0 => (true, Some(RuleLimit::AtMost)),
                     _ => {

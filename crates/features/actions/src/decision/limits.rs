@@ -1,7 +1,7 @@
 //! The limits of a rule, and the subjects that it acts on. Pure.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
+    collections::{BTreeMap, HashMap, VecDeque},
     sync::Arc,
     time::Duration,
 };
@@ -49,8 +49,9 @@ pub struct RuleDecision {
     pub ended: Vec<Subject>,
     /// How many more it would act on with `at_most: 100%`, by group.
     pub over_at_most: BTreeMap<Arc<str>, usize>,
-    /// The groups among these whose failed hosts get no action, because no host is up.
-    pub none_up: BTreeSet<Arc<str>>,
+    /// The groups among these whose failed hosts get no action, because no host is up or their
+    /// path has failed.
+    pub waiting: BTreeMap<Arc<str>, RuleLimit>,
     /// Whether those hosts are not all zombies.
     pub spares_silent_hosts: bool,
     /// How many more wait because of `per_minute`.
@@ -65,6 +66,11 @@ impl RuleDecision {
         if self.spares_silent_hosts { "failed hosts" } else { "zombies" }
     }
 
+    /// Returns why the rule leaves out hosts of a group in `over_at_most`.
+    pub fn limit_of(&self, group: &str) -> RuleLimit {
+        self.waiting.get(group).copied().unwrap_or(RuleLimit::AtMost)
+    }
+
     /// Notes that a limit keeps the rule from acting on a subject.
     pub fn hold_back(&mut self, subject: &Subject, limit: RuleLimit) {
         let group = &subject.target().group;
@@ -72,8 +78,8 @@ impl RuleDecision {
             RuleLimit::PerMinute => self.over_per_minute += 1,
             _ => *self.over_at_most.entry(group.clone()).or_default() += 1,
         }
-        if limit == RuleLimit::NoneUp {
-            self.none_up.insert(group.clone());
+        if limit.is_for_shared_failure() {
+            self.waiting.insert(group.clone(), limit);
         }
         self.held_back.push((subject.clone(), limit));
     }

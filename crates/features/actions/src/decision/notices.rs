@@ -10,7 +10,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use heartprobe_incidents::{IncidentKind, Severity};
+use heartprobe_incidents::{Incident, IncidentKind, Severity};
 use heartprobe_live::{
     incidents::{Incidents, report::IncidentReport},
     snapshot::Live,
@@ -46,7 +46,7 @@ pub fn incident_event(
     mut report: IncidentReport,
     update: bool,
 ) -> ActionEvent {
-    // The rule was removed, or the monitor has lost the incident.
+    // The rule was removed, the monitor has lost the incident, or a silence ends its alert.
     if action == ActionPhase::End && report.until.is_none() {
         report.summary += "; no longer reported here, although no recovery was seen";
     }
@@ -79,11 +79,32 @@ pub fn incident_event(
     }
 }
 
+/// Returns the only message that a rule sends about a silence, unless it has been sent.
+///
+/// A command or a webhook without a format gets none, because any `start` may page or fail over.
+fn silence_notice(rule: &ActionRule, incident: &Incident, orders: &Orders) -> Option<ActionEvent> {
+    let subject = subject(&incident.headline.id);
+    let newest = orders.newest(&subject).filter(|event| event.action == ActionPhase::Start)?;
+    let format = rule.action.format()?;
+    let mut report = next_report(incident, orders);
+    if *format == MessageFormat::Alertmanager {
+        // Its alerts cannot be acknowledged.
+        if let Some(silence) = &report.silenced {
+            report.summary = format!("{}; {silence}", report.summary);
+        }
+        return Some(incident_event(&rule.name, ActionPhase::End, report, false));
+    }
+    let is_told = newest.incident.as_ref()?.report.silenced.is_some();
+    let is_due = report.silenced.is_some() && !is_told && !orders.is_unheard(&subject);
+    is_due.then(|| incident_event(&rule.name, ActionPhase::Start, report, true))
+}
+
 /// Adds the output of the failed run to a message about an open incident.
 pub fn add_output(event: &mut ActionEvent, live: &Live) {
     let incidents = live.incidents.current();
     if event.action == ActionPhase::Start
         && let Some(notice) = &mut event.incident
+        && notice.silence().is_none()
         && let Some(incident) = incidents.find(&notice.report.id)
     {
         let extensions = live.extensions.all();
@@ -120,6 +141,9 @@ struct Watch {
     changed: Moment,
     /// Since when the incident's size has differed enough from the last message for an update.
     differs: Option<Moment>,
+    is_muted: bool,
+    /// How many of the incident's reasons are already known.
+    reasons: Option<u32>,
 }
 
 impl Notices {
@@ -136,6 +160,11 @@ impl Notices {
     pub fn is_recovering(&self, id: &str) -> bool {
         let affected = self.open.get(id).map(|watch| watch.affected);
         affected.max(self.handovers.affected(id)) == Some(0)
+    }
+
+    /// Returns whether somebody has silenced an open incident.
+    pub fn is_muted(&self, id: &str) -> bool {
+        self.open.get(id).is_some_and(|watch| watch.is_muted)
     }
 
     /// Returns the messages that are due at `now`, given the `orders` so far.
@@ -161,12 +190,21 @@ impl Notices {
                 affected,
                 changed: now,
                 differs: None,
+                is_muted: false,
+                reasons: incident.reasons,
             });
+            let has_new_reason = watch.reasons.is_some() && incident.reasons > watch.reasons;
+            watch.reasons = incident.reasons;
             if std::mem::replace(&mut watch.affected, affected) != affected {
                 watch.changed = now;
             }
             let subject = subject(id);
             let wait = rule.wait.max(RACE * u32::from(incident.headline.is_of_follower));
+            if incident.is_muted() {
+                due.extend(silence_notice(rule, incident, orders));
+                self.open.insert(id.clone(), Watch { is_muted: true, ..watch });
+                continue;
+            }
             let update = match orders.newest(&subject) {
                 None if affected == 0 || self.handovers.continued().contains_key(id) => None,
                 None if has_passed(watch.first_seen, wait) => Some(false),
@@ -177,6 +215,11 @@ impl Notices {
                     None
                 }
                 Some(_) if orders.is_owed(&subject) => (affected > 0).then_some(false),
+                Some(ActionEvent { action: ActionPhase::Start, .. })
+                    if has_new_reason && takes_updates =>
+                {
+                    Some(!orders.is_unheard(&subject))
+                }
                 Some(ActionEvent { action: ActionPhase::Start, incident: Some(told), .. }) => {
                     let has_relapsed = rule.reports_relapse(told.report.relapses, incident);
                     let told = told.report.affected;
@@ -253,7 +296,6 @@ impl Notices {
 
 #[cfg(test)]
 mod tests {
-    use heartprobe_incidents::Incident;
     use heartprobe_live::{incidents::IncidentBoard, testing::incident};
 
     use super::*;
@@ -307,6 +349,16 @@ mod tests {
                 }
             }
             messages
+        }
+    }
+
+    #[test]
+    fn each_further_reason_sends_an_update() {
+        let mut trial = Trial::new();
+        for (reasons, expected) in [(1, "start 1"), (2, "update 1"), (0, ""), (1, "update 1")] {
+            let shown = Incident { affected: 1, reasons: Some(reasons), ..incident("a") };
+            trial.board.publish(vec![shown.into()], Vec::new());
+            assert_eq!(trial.run(100).join(", "), expected);
         }
     }
 

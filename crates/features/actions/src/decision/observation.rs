@@ -22,6 +22,9 @@ use probe_common::index::TargetIndex;
 
 use super::{MARGIN, MAX_BEAT, silence::GroupSilence};
 
+/// Any target has been judged afresh this long after it was added.
+const ADDED_KEPT: Duration = Duration::from_hours(1);
+
 /// Since when the monitor has observed the targets of its newest fleet.
 #[derive(Debug, Default)]
 pub struct Observation {
@@ -29,6 +32,8 @@ pub struct Observation {
     fleet: Arc<Fleet>,
     /// When targets got another address.
     moved: HashMap<TargetIndex, Moment>,
+    /// When the targets were added that may have a verdict from before their removal.
+    added: HashMap<TargetIndex, Moment>,
     /// When groups got the targets of a list that was unread. These may have verdicts of the last run.
     completed: HashMap<Arc<str>, Moment>,
     /// In ascending order.
@@ -80,6 +85,7 @@ impl Observation {
     pub fn interrupt(&mut self, now: Moment) {
         self.since = now;
         self.moved.clear();
+        self.added.clear();
         self.completed.clear();
     }
 
@@ -101,6 +107,20 @@ impl Observation {
             before.is_some_and(|before| before.address != target.address)
         });
         self.moved.extend(moved.map(|(index, _)| (index, now)));
+        self.added.retain(|_, at| now < *at + ADDED_KEPT);
+        if !old.groups.is_empty() {
+            let added = fleet.iter().filter(|&(index, _)| old.target(index).is_none());
+            self.added.extend(added.map(|(index, _)| (index, now)));
+        }
+    }
+
+    /// Returns whether a target was added so lately that its verdict may be from before its
+    /// removal.
+    pub fn is_just_added(&self, target: TargetIndex, state: State, now: Moment) -> bool {
+        let added = self.added.get(&target).zip(self.fleet.target(target));
+        added.is_some_and(|(&at, target)| {
+            now.since(at + MARGIN) < judging_time(self.fleet.class_of(target), state)
+        })
     }
 
     /// Takes the ping states of all dead hosts at `now`, in ascending order, to find those that no

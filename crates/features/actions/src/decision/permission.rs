@@ -16,6 +16,9 @@
 //!
 //! That backup does not replace the stand-in. Only the stand-in runs such commands, and sends
 //! warnings, while nobody leads.
+//!
+//! A known fault: if a dead link of the monitor and a dead parent together hide most hosts, all
+//! actions on verdicts wait for that link. Pages still go out.
 
 use heartprobe_incidents::Severity;
 use heartprobe_live::leadership::Term;

@@ -1,7 +1,8 @@
 //! Selects the subjects for a command or a webhook: first come, first served, within the limits.
 //! Pure.
 //!
-//! * A host that is down in a window takes no place, unless that holds for its whole group.
+//! * A host that is down in a window or under a silence takes no place, unless that holds for its
+//!   whole group.
 //! * A host that has recovered keeps its place for `dead_after` pings. After a network outage, this
 //!   gives the other hosts time to recover before the rule acts on them.
 //! * Only a lower limit ends the action for a host that is still down. For a command, that takes a
@@ -34,7 +35,8 @@ pub struct Candidate {
     pub is_up: bool,
     /// Whether it is in a window, and the rule acts on `maintenance`.
     pub is_planned: bool,
-    pub is_down_in_window: bool,
+    /// Whether it is down in a window, or under a silence.
+    pub is_known_down: bool,
     /// Set if its action stays in effect although it is not listed. It takes a place in this group.
     pub absent_from: Option<Arc<str>>,
 }
@@ -50,7 +52,7 @@ struct Record {
     /// Whether it has matched in a window during its action. Its return is then not the end of an
     /// outage, so it frees its place at once.
     is_planned: bool,
-    /// Whether it has been down in a window during its action, so that another host may have its
+    /// Whether it has been known to be down during its action, so that another host may have its
     /// place.
     was_exempt: bool,
     /// Whether it flaps and has been active. Its next start waits for [`FLAPPING_WAIT`].
@@ -77,7 +79,7 @@ pub struct Applicant<'a> {
 /// The places of a group during one decision.
 #[derive(Default)]
 struct Places {
-    down_in_window: usize,
+    known_down: usize,
     taken: usize,
     /// How many of those that are taken belong to hosts that were exempt.
     shared: usize,
@@ -181,7 +183,7 @@ impl Selection {
             });
             record.phase = since.map_or(Phase::Paused, Phase::MatchingSince);
             record.is_planned = candidate.is_planned || record.is_planned && !is_new;
-            record.was_exempt = candidate.is_down_in_window || record.was_exempt && !is_new;
+            record.was_exempt = candidate.is_known_down || record.was_exempt && !is_new;
             self.expire_place(subject, &mut record, groups, now);
             self.records.insert(subject.clone(), record);
             let wait = wait.max(u64::from(record.has_flapped) * nanos(FLAPPING_WAIT));
@@ -255,7 +257,7 @@ impl Selection {
             let covered = groups.get(group).copied().unwrap_or_default();
             let places = all_places.entry(group.clone()).or_default();
             let limit = limits.limit(covered.members);
-            let is_exempt = candidate.is_down_in_window && places.down_in_window < covered.members;
+            let is_exempt = candidate.is_known_down && places.known_down < covered.members;
             // A subject that fails again has its own place.
             let is_back = usize::from(record.released.is_some());
             let has_place = if is_new {
@@ -306,9 +308,9 @@ impl Selection {
         for (subject, candidate) in candidates {
             if let Some(group) = &candidate.absent_from {
                 places.entry(group.clone()).or_default().reserved += 1;
-            } else if candidate.is_down_in_window {
+            } else if candidate.is_known_down {
                 let group = subject.target().group.clone();
-                places.entry(group).or_default().down_in_window += 1;
+                places.entry(group).or_default().known_down += 1;
             }
         }
         places

@@ -1,7 +1,8 @@
 //! Finds the groups that are silent as a whole. Their silence is no evidence against one host,
 //! because the fault may be in the monitor, a firewall or the network.
 //!
-//! A group is silent while none of its hosts answers, or while all its agents are silent. Only the
+//! A group is silent while none of its hosts answers, or while all its agents are silent, if two of
+//! them fell silent together outside windows. A host that is `pending` proves nothing. Only the
 //! hosts with the group's best kind of [`Answer`] count. In a group without pings, any heartbeat is
 //! an answer: a monitor that has lost all heartbeats is just as blind, with or without agents.
 //!
@@ -9,20 +10,31 @@
 //! proves nothing until it has had the time to miss its own pings, and a host that is still dead at
 //! the first recovery proves nothing either.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+mod paths;
+
+use std::{collections::HashMap, net::IpAddr, sync::Arc, time::Duration};
 
 use heartprobe_fleet::{Class, Fleet, Service, Target};
-use heartprobe_live::{overview::Overview, verdicts::Verdict};
+use heartprobe_live::{
+    maintenance::window_of_host,
+    mass_failures::{PathBoard, ReturningGroups},
+    overview::Overview,
+    parent_windows::GRACE,
+    verdicts::Verdict,
+};
+use heartprobe_net::network::Network;
 use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{cause::Cause, host::AGENT, verdict::State};
 use probe_common::index::TargetIndex;
 
+use self::paths::FailedPaths;
 use super::{MARGIN, MAX_BEAT};
+use crate::board::effects::RuleLimit;
 
 /// What the answer of a host is, from the one that says least about the monitor's pings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Answer {
-    /// It never crosses the network.
+    /// It comes from the monitor's own machine.
     #[default]
     Loopback,
     /// It passes a firewall that drops pings.
@@ -30,34 +42,41 @@ enum Answer {
     Pong,
 }
 
-impl Answer {
-    fn of(fleet: &Fleet, host: &Target) -> Self {
-        if host.address.is_some_and(|address| address.ip().is_loopback()) {
-            Self::Loopback
-        } else if fleet.class_of(host).pinged {
-            Self::Pong
-        } else {
-            Self::Heartbeat
-        }
-    }
-}
-
 /// The best kind of answer in each group of a fleet.
 #[derive(Clone, Debug, Default)]
-struct BestAnswers(Arc<[Answer]>);
+struct BestAnswers {
+    by_group: Arc<[Answer]>,
+    /// It has the monitor's own addresses.
+    network: Arc<Network>,
+}
 
 impl BestAnswers {
-    fn of(fleet: &Fleet) -> Self {
+    fn of(fleet: &Fleet, network: Arc<Network>) -> Self {
+        let answers = Self { by_group: Arc::default(), network };
         let mut best = vec![Answer::default(); fleet.groups.len()];
         for (_, host) in fleet.iter() {
             let group = fleet.class_of(host).group as usize;
-            best[group] = best[group].max(Answer::of(fleet, host));
+            best[group] = best[group].max(answers.of_host(fleet, host));
         }
-        Self(best.into())
+        Self { by_group: best.into(), ..answers }
+    }
+
+    fn of_host(&self, fleet: &Fleet, host: &Target) -> Answer {
+        let is_own = |address: IpAddr| {
+            address.is_loopback()
+                || self.network.routes.local().any(|local| local.contains(&address))
+        };
+        if host.address.is_some_and(|address| is_own(address.ip())) {
+            Answer::Loopback
+        } else if fleet.class_of(host).pinged {
+            Answer::Pong
+        } else {
+            Answer::Heartbeat
+        }
     }
 
     fn counts_host(&self, fleet: &Fleet, host: &Target) -> bool {
-        Answer::of(fleet, host) == self.0[fleet.class_of(host).group as usize]
+        self.of_host(fleet, host) == self.by_group[fleet.class_of(host).group as usize]
     }
 
     /// Returns the host of a service, if the service is an agent that counts.
@@ -66,28 +85,9 @@ impl BestAnswers {
             return None;
         }
         let host = fleet.host_of(service)?;
-        (Answer::of(fleet, host) != Answer::Loopback || self.counts_host(fleet, host))
+        (self.of_host(fleet, host) != Answer::Loopback || self.counts_host(fleet, host))
             .then_some(host)
     }
-}
-
-/// Returns the hosts whose death always silences their group, although it has further hosts.
-pub fn lone_hosts(fleet: &Fleet) -> Vec<TargetIndex> {
-    let best = BestAnswers::of(fleet);
-    let mut sizes = vec![0; fleet.groups.len()];
-    let mut counted = vec![Vec::new(); fleet.groups.len()];
-    for (index, host) in fleet.iter() {
-        let group = fleet.class_of(host).group as usize;
-        sizes[group] += 1;
-        if best.counts_host(fleet, host) {
-            counted[group].push(index);
-        }
-    }
-    let groups = counted.into_iter().zip(sizes);
-    groups
-        .filter(|(hosts, size)| hosts.len() == 1 && *size > 1)
-        .map(|(hosts, _)| hosts[0])
-        .collect()
 }
 
 /// The hosts of one class, or their agents.
@@ -96,22 +96,24 @@ struct Senders {
     total: usize,
     /// How many of them are not heard, for any reason.
     unheard: usize,
-    /// How many of these have missed pings or heartbeats.
-    missing: usize,
-    /// For how long one can be silent before its verdict shows that.
+    /// How many of these have not been judged yet.
+    pending: usize,
+    /// For how long one can be silent before its verdict shows that, and before it is `dead`.
     lag: Duration,
+    detection: Duration,
 }
 
 impl Senders {
-    fn add(&mut self, lag: Duration) {
+    fn add(&mut self, lag: Duration, detection: Duration) {
         self.total += 1;
         self.lag = self.lag.max(lag);
+        self.detection = self.detection.max(detection);
     }
 
     fn note(&mut self, state: State) {
         let is_heard = state.is_up() || state == State::Zombie;
         self.unheard += usize::from(!is_heard);
-        self.missing += usize::from(matches!(state, State::Critical | State::Dead));
+        self.pending += usize::from(state == State::Pending);
     }
 }
 
@@ -119,18 +121,33 @@ impl Senders {
 #[derive(Clone, Copy, Debug, Default)]
 struct Signs {
     total: usize,
-    missing: usize,
+    pending: usize,
     /// The shortest lag among those that are heard; `None` if none is.
     lag: Option<Duration>,
+    detection: Duration,
 }
 
 impl Signs {
     fn add(&mut self, senders: Senders) {
         self.total += senders.total;
-        self.missing += senders.missing;
+        self.pending += senders.pending;
+        self.detection = self.detection.max(senders.detection);
         if senders.unheard < senders.total {
             self.lag = Some(self.lag.map_or(senders.lag, |lag| lag.min(senders.lag)));
         }
+    }
+
+    /// Returns when their silence began at the earliest, if they are silent as a whole. `missing`
+    /// has the times of the verdicts on those that miss pings or heartbeats outside windows.
+    fn silent_since(self, missing: &mut [Moment], was_silent: bool) -> Option<Moment> {
+        // New hosts neither begin a silence nor end one.
+        if self.lag.is_some() || self.pending > 0 && !was_silent {
+            return None;
+        }
+        let together = nanos(self.detection + GRACE);
+        missing.sort_unstable();
+        let last = missing.windows(2).rfind(|pair| pair[1].since(pair[0]) <= together)?;
+        Some(last[1].saturating_sub(together))
     }
 }
 
@@ -138,7 +155,9 @@ impl Signs {
 struct Group {
     hosts: Signs,
     agents: Signs,
-    /// When it was last silent with several senders missing, which may return one after another.
+    /// Set while it is silent.
+    silent_since: Option<Moment>,
+    /// When it was last silent. Its hosts may return one after another.
     last_outage: Option<Moment>,
 }
 
@@ -148,10 +167,24 @@ impl Group {
         (2 * self.agents.total > self.hosts.total).then_some(self.agents)
     }
 
-    /// Returns the signs of life that have ceased.
-    fn ceased(&self) -> impl Iterator<Item = Signs> {
-        [Some(self.hosts), self.agents()].into_iter().flatten().filter(|signs| signs.lag.is_none())
+    /// Returns whether only senders that have not been judged yet could show that it answers.
+    fn is_pending(&self) -> bool {
+        let mut signs = [Some(self.hosts), self.agents()].into_iter().flatten();
+        signs.any(|signs| signs.lag.is_none() && signs.pending > 0)
     }
+
+    /// Returns it without its counts.
+    fn cleared(&self) -> Self {
+        Self { silent_since: self.silent_since, last_outage: self.last_outage, ..Self::default() }
+    }
+}
+
+/// A silence that a host shares with others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SharedSilence {
+    pub limit: RuleLimit,
+    /// Verdicts from before this time have another cause.
+    pub since: Moment,
 }
 
 /// The silence of each group. A clone is cheap.
@@ -163,65 +196,99 @@ pub struct GroupSilence {
     hosts: Arc<[Senders]>,
     agents: Arc<[Senders]>,
     groups: Arc<[Group]>,
+    paths: FailedPaths,
 }
 
 impl GroupSilence {
     /// Reads the verdicts at `now`.
     pub fn follow(&mut self, overview: &Overview<'_>, now: Moment) {
         let fleet = &overview.fleet;
-        if !Arc::ptr_eq(&self.fleet, fleet) {
-            self.follow_fleet(fleet);
+        let network = overview.own.live.extensions.board::<PathBoard>().network.load_full();
+        self.paths.follow(overview, &network, now);
+        let has_same_addresses = network.routes.local().eq(self.best.network.routes.local());
+        if !Arc::ptr_eq(&self.fleet, fleet) || !has_same_addresses {
+            let returning = overview.own.live.extensions.board::<ReturningGroups>();
+            self.follow_fleet(fleet, network, &returning);
         }
+        let is_missing = |host, verdict: Verdict| {
+            matches!(verdict.state(), State::Critical | State::Dead)
+                && window_of_host(&overview.maintenance, host).is_none()
+        };
         let mut hosts = self.hosts.to_vec();
+        let mut missing_hosts = vec![Vec::new(); self.groups.len()];
         for index in overview.other_than_up() {
             if let Some(host) = fleet.target(index)
                 && self.best.counts_host(fleet, host)
             {
-                hosts[host.class.get()].note(overview.verdict(index).state());
+                let verdict = overview.verdict(index);
+                hosts[host.class.get()].note(verdict.state());
+                if is_missing(index, verdict) {
+                    missing_hosts[fleet.class_of(host).group as usize].push(verdict.since());
+                }
             }
         }
         let mut agents = self.agents.to_vec();
+        let mut missing_agents = vec![Vec::new(); self.groups.len()];
         for (index, service) in overview.services_other_than_up() {
             if let Some(host) = self.best.host_of_agent(fleet, service) {
-                agents[host.class.get()].note(overview.service_verdict(index).state());
+                let verdict = overview.service_verdict(index);
+                agents[host.class.get()].note(verdict.state());
+                if is_missing(service.target, verdict) {
+                    missing_agents[fleet.class_of(host).group as usize].push(verdict.since());
+                }
             }
         }
-        let cleared = |group: &Group| Group { last_outage: group.last_outage, ..Group::default() };
-        let mut groups: Vec<_> = self.groups.iter().map(cleared).collect();
+        let mut groups: Vec<_> = self.groups.iter().map(Group::cleared).collect();
         for (number, class) in fleet.classes.iter().enumerate() {
             if let Some(group) = groups.get_mut(class.group as usize) {
                 group.hosts.add(hosts[number]);
                 group.agents.add(agents[number]);
             }
         }
-        for group in &mut groups {
-            if group.ceased().any(|signs| signs.missing > 1) {
+        for (number, group) in groups.iter_mut().enumerate() {
+            let was_silent = group.silent_since.is_some();
+            let of_hosts = group.hosts.silent_since(&mut missing_hosts[number], was_silent);
+            let of_agents =
+                || group.agents()?.silent_since(&mut missing_agents[number], was_silent);
+            let since = of_hosts.or_else(of_agents);
+            group.silent_since = since.map(|since| group.silent_since.unwrap_or(since));
+            if since.is_some() {
                 group.last_outage = Some(now);
             }
         }
         self.groups = groups.into();
     }
 
-    fn follow_fleet(&mut self, fleet: &Arc<Fleet>) {
-        self.best = BestAnswers::of(fleet);
+    fn follow_fleet(
+        &mut self,
+        fleet: &Arc<Fleet>,
+        network: Arc<Network>,
+        returning: &ReturningGroups,
+    ) {
+        self.best = BestAnswers::of(fleet, network);
         let mut hosts = vec![Senders::default(); fleet.classes.len()];
         let lags: Vec<_> = fleet.classes.iter().map(host_lag).collect();
+        let detections: Vec<_> = fleet.classes.iter().map(detection_time).collect();
         for (_, host) in fleet.iter().filter(|(_, host)| self.best.counts_host(fleet, host)) {
-            hosts[host.class.get()].add(lags[host.class.get()]);
+            let class = host.class.get();
+            hosts[class].add(lags[class], detections[class]);
         }
         let mut agents = vec![Senders::default(); fleet.classes.len()];
         for (_, service) in fleet.services() {
             if let Some(host) = self.best.host_of_agent(fleet, service) {
-                let overdue = Duration::from_nanos(service.policy.limits(0).overdue);
-                agents[host.class.get()].add(overdue.min(MAX_BEAT));
+                let limits = service.policy.limits(0);
+                let lag = Duration::from_nanos(limits.overdue).min(MAX_BEAT);
+                agents[host.class.get()].add(lag, Duration::from_nanos(limits.timeout));
             }
         }
-        let known = self.fleet.groups.iter().zip(self.groups.iter());
-        let outages: HashMap<_, _> =
-            known.filter_map(|(old, group)| Some((&old.name, group.last_outage?))).collect();
-        let groups = fleet.groups.iter().map(|group| Group {
-            last_outage: outages.get(&group.name).copied(),
-            ..Group::default()
+        let names = self.fleet.groups.iter().map(|group| &group.name);
+        let known: HashMap<_, _> = names.zip(self.groups.iter()).collect();
+        let groups = fleet.groups.iter().map(|group| {
+            if let Some(old) = known.get(&group.name) {
+                return old.cleared();
+            }
+            let returned = returning.0.get().and_then(|all| all.get(&group.name));
+            Group { last_outage: returned.copied(), ..Group::default() }
         });
         self.groups = groups.collect();
         self.hosts = hosts.into();
@@ -234,14 +301,24 @@ impl GroupSilence {
         self.groups.get(class.group as usize)
     }
 
-    /// Returns whether the group of a host is silent.
-    pub fn is_silent(&self, host: TargetIndex) -> bool {
-        self.group_of(host).is_some_and(|group| group.ceased().next().is_some())
+    /// Returns the silence of a host's whole group, or else that of its gateway or interface.
+    pub fn shared_by(&self, host: TargetIndex) -> Option<SharedSilence> {
+        if let Some(since) = self.group_of(host)?.silent_since {
+            return Some(SharedSilence { limit: RuleLimit::NoneUp, since });
+        }
+        let failure = self.paths.of(host).filter(|failure| !failure.is_over)?;
+        Some(SharedSilence { limit: RuleLimit::MassFailure, since: failure.began() })
     }
 
-    /// Returns when several hosts of that group were last silent with all the others.
+    /// Returns whether the monitor has yet to find out if the group of a host answers.
+    pub fn is_pending(&self, host: TargetIndex) -> bool {
+        self.group_of(host).is_some_and(Group::is_pending)
+    }
+
+    /// Returns when a host last [shared a silence](Self::shared_by).
     pub fn last_outage(&self, host: TargetIndex) -> Option<Moment> {
-        self.group_of(host)?.last_outage
+        let of_path = self.paths.of(host).map(|failure| failure.last_seen);
+        self.group_of(host)?.last_outage.max(of_path)
     }
 
     /// Returns whether a failure may be only the first verdict on a group that has fallen silent.
@@ -270,8 +347,16 @@ fn host_lag(class: &Class) -> Duration {
     if class.pinged {
         return class.time_to_miss(class.policy.critical_after.into());
     }
+    detection_time(class).min(MAX_BEAT)
+}
+
+/// Returns how long a silent host of a class takes to become `dead`.
+fn detection_time(class: &Class) -> Duration {
+    if class.pinged {
+        return class.time_to_miss(class.policy.dead_after);
+    }
     let timeouts = class.services.iter().map(|service| service.policy.limits(0).timeout);
-    Duration::from_nanos(timeouts.max().unwrap_or_default()).min(MAX_BEAT)
+    Duration::from_nanos(timeouts.max().unwrap_or_default())
 }
 
 /// Returns the shortest silence that gives a host, or one of its services, this state.

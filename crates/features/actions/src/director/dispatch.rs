@@ -118,7 +118,7 @@ impl Director {
             let result = match &rule.action {
                 _ if rule.dry_run => Ok(AdminState::Ready),
                 _ if is_gone => Err(DeliveryError::refused(GONE)),
-                Action::Webhook(webhook) => webhook.send(&events).await.map(|()| AdminState::Ready),
+                Action::Webhook(webhook) => webhook.send(&events).await.map(|_| AdminState::Ready),
                 // Only webhooks join orders.
                 action => action.carry_out(&events[0], &context).await,
             };

@@ -11,7 +11,7 @@ impl Director {
     /// Shows the observations the fleet, the returns of its parents and its silent groups, also
     /// while actions are held.
     pub(super) fn follow_parents(&mut self, overview: &Overview<'_>, now: Moment) {
-        let returns = self.parent_returns.follow(overview);
+        let returns = self.parent_returns.follow(overview, now);
         for observation in &mut self.observations {
             observation.follow(&overview.fleet, now);
             observation.set_returns(returns.clone());

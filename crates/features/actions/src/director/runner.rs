@@ -256,7 +256,9 @@ impl RuleRunner {
         let waiting = self.orders.waiting().filter(|subject| {
             let newest = self.orders.newest(subject);
             newest.is_some_and(|order| order.action == ActionPhase::End)
-                || overview.find(subject).is_some_and(|known| self.rule.may_begin(&known))
+                || overview
+                    .find(subject)
+                    .is_some_and(|known| self.rule.may_begin(overview, subject, &known))
         });
         [verdicts.active().len(), waiting.count(), share, rate, none_up]
     }

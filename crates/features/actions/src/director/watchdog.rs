@@ -37,7 +37,7 @@ impl Watchdog {
         let client = client_config::read(field, http::ClientOptions::default());
         let url = if let Some(file) = keys.url_file.given() {
             keys.url.forbid("url_file sets the URL already; remove one of them");
-            file.accept(http::parse_url(file.secret()?.trim()))?
+            file.accept(http::parse_url(&file.secret()?))?
         } else {
             let advice = "write the URL that expects a request every minute, or url_file";
             keys.url.required(advice)?.parse(http::parse_url)?

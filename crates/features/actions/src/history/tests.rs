@@ -6,7 +6,6 @@ use heartprobe_live::{
     action_reports::ActionStep::{self, Ended, Failed, Repeated, Started},
     agent_restarts::AgentRestart,
     events::Subject,
-    maintenance::Maintenance,
 };
 use heartprobe_verdicts::agent_note::RestartPhase;
 
@@ -114,7 +113,6 @@ fn monitors_exchange_each_record_once_and_correct_its_time() {
     let [one, other] = [(); 2].map(|()| SharedActions(Arc::default()));
     let mut forth = one.announcer(1);
     let mut back = other.announcer(0);
-    let maintenance = Maintenance::default();
     let pass = |messages: Vec<Vec<u8>>, to: &SharedActions, ahead| {
         for bytes in &messages {
             let mut message = TopicMessage::parse(0, bytes).unwrap();
@@ -127,9 +125,9 @@ fn monitors_exchange_each_record_once_and_correct_its_time() {
     one.0.log.add(restart(1, 70_000));
     other.0.log.add(restart(1, 10_005));
     one.0.log.add(restart(2, 80_000));
-    assert_eq!(pass(forth.news(&maintenance), &other, 60), 1);
-    assert_eq!(pass(back.news(&maintenance), &one, -60), 1);
-    assert_eq!(pass(forth.news(&maintenance), &other, 60), 0);
+    assert_eq!(pass(forth.news(), &other, 60), 1);
+    assert_eq!(pass(back.news(), &one, -60), 1);
+    assert_eq!(pass(forth.news(), &other, 60), 0);
     let records = other.0.log.of_target(&host());
     let times: Vec<_> = records.iter().map(|record| record.time).collect();
     assert_eq!(times, [10_005, 20_000]);

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use heartprobe_cluster::{
     ballot::Ballot,
-    topic::{Announcer, Topic, TopicMessage, carry},
+    topic::{Announcer, Topic, TopicMessage, encode_fields},
 };
-use heartprobe_live::maintenance::Maintenance;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -36,11 +35,11 @@ struct AnnouncedActions<'a> {
 }
 
 impl Announcer for AnnouncedActions<'_> {
-    fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+    fn news(&mut self) -> Vec<Vec<u8>> {
         let records = self.board.log.arrivals(&mut self.sent, PER_BALLOT);
         let messages = records.chunks(PER_MESSAGE).map(|records| {
             let action_history = records.iter().map(Arc::as_ref).collect();
-            carry(maintenance, &CarriedActions { action_history })
+            encode_fields(&CarriedActions { action_history })
         });
         messages.filter(|message| message.len() <= Ballot::MOST_BYTES).collect()
     }
@@ -58,7 +57,7 @@ impl Topic for SharedActions {
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
         let ahead = message.clock_offset.saturating_mul(1_000);
-        let carried = message.carried::<CarriedActions<ActionRecord>>();
+        let carried = message.fields::<CarriedActions<ActionRecord>>();
         for record in carried.into_iter().flat_map(|carried| carried.action_history) {
             self.0
                 .log

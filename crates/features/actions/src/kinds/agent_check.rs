@@ -137,7 +137,8 @@ impl Server {
 impl AgentCheck {
     /// Answers agent checks until it is dropped.
     async fn serve(self, context: ServerContext) {
-        let listener = listen(&context.rule.name, self.listen, TcpListener::bind).await;
+        let listener =
+            listen(&context.rule.name, self.listen, &context.failure, TcpListener::bind).await;
         let server = Arc::new(Server { check: self, context, log_limit: Mutex::default() });
         // The limit is shared fairly between client addresses.
         let mut clients = Clients::new(MAX_QUERIES, 2 * QUERY_TIMEOUT);

@@ -85,15 +85,15 @@ impl ActionKind for DnsZone {
 impl DnsZone {
     /// Answers questions until it is dropped.
     async fn serve(self, context: ServerContext) {
-        let ServerContext { rule, live, restored, targets: rule_targets, .. } = context;
+        let ServerContext { rule, live, restored, targets: rule_targets, failure, .. } = context;
         let addresses = Arc::<LatestGroupAddresses>::default();
         let name = &rule.name;
         let datagrams = async {
-            let socket = listen(name, self.listen, UdpSocket::bind).await;
+            let socket = listen(name, self.listen, &failure, UdpSocket::bind).await;
             self.answer_datagrams(&socket, &addresses).await;
         };
         let streams = async {
-            let listener = listen(name, self.listen, TcpListener::bind).await;
+            let listener = listen(name, self.listen, &failure, TcpListener::bind).await;
             self.answer_streams(&listener, &addresses).await;
         };
         tokio::join!(datagrams, streams, follow(&rule, &live, restored, &rule_targets, &addresses));

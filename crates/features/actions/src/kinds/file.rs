@@ -1,4 +1,7 @@
 //! Keeps a file up to date that lists the targets that are in service, in any format, and has a program read it again.
+//!
+//! Without saved state, the first version waits up to a minute for every target to be up or out of
+//! service.
 
 use std::{
     collections::BTreeMap,
@@ -63,6 +66,19 @@ pub struct FileValues<'a> {
     values: Option<&'a BTreeMap<String, String>>,
 }
 
+impl<'a> FileValues<'a> {
+    /// Returns a group with a target in service and one out of it, so that each loop is entered.
+    pub fn sample(values: &'a BTreeMap<String, String>) -> Self {
+        let targets = vec![TargetValues::default()];
+        let group = GroupValues {
+            targets: targets.clone(),
+            out: targets.clone(),
+            ..GroupValues::new(&Group::named("test"))
+        };
+        Self { groups: vec![group], targets, values: Some(values) }
+    }
+}
+
 #[derive(Debug, Serialize)]
 struct GroupValues {
     name: String,
@@ -84,7 +100,7 @@ impl GroupValues {
     }
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 struct TargetValues {
     group: String,
     target: String,
@@ -178,13 +194,7 @@ impl RenderedFile {
             targets: all,
             values: Some(&self.values),
         };
-        let rendered = self.template.render(Serde(values), fleet.len());
-        rendered.map_err(|error| self.advise(error))
-    }
-
-    /// Adds advice about the most common mistake to a template error.
-    fn advise(&self, error: ActionError) -> ActionError {
-        if self.values.is_empty() { ActionError::MissingValues(error.into()) } else { error }
+        self.template.render(Serde(values), fleet.len())
     }
 
     async fn run_reload(&self, rule: &str) -> Result<(), ActionError> {
@@ -281,6 +291,8 @@ impl RenderedFile {
             match error {
                 None if is_last => return,
                 None => in_effect = wanted,
+                // A rule that has never worked has no drain to undo.
+                Some(_) if is_last && in_effect.fleet.is_none() => return,
                 Some(error) => {
                     metrics.count(&rule.name, "failed", 1);
                     if last_error.as_deref() != Some(&error) {

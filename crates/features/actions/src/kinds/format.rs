@@ -2,6 +2,12 @@
 //!
 //! With `output: on`, the output of a failed job follows the summary. Its beginning is cut so that
 //! both fit into 800 characters.
+//!
+//! PagerDuty gets no updates, because a further `trigger` would reopen an alert that somebody has
+//! resolved.
+//!
+//! An outage that goes on in another incident is `RESOLVED` only if at least half of its hosts have
+//! recovered. The message then names the incidents of the others.
 
 mod alertmanager;
 
@@ -72,13 +78,19 @@ impl<'a> Entry<'a> {
                 "RESOLVED".to_owned()
             }
             ActionPhase::End => "CLOSED".to_owned(),
+            ActionPhase::Start if self.notice.silence().is_some() => "SILENCED".to_owned(),
             ActionPhase::Start if self.notice.update => "UPDATE".to_owned(),
             ActionPhase::Start => report.severity.name().to_uppercase(),
         }
     }
 
     fn summary(&self) -> String {
-        shortened(&self.notice.report.summary)
+        let report = &self.notice.report;
+        let Some(silence) = self.notice.silence() else {
+            return shortened(&report.summary, MAX_TEXT);
+        };
+        let summary = report.lasting_summary.as_ref().unwrap_or(&report.summary);
+        shortened(&format!("{}; {silence}", shortened(summary, MAX_TEXT / 2)), MAX_TEXT)
     }
 
     /// Returns the summary, followed by as much of the end of the output as fits. The output is
@@ -107,8 +119,8 @@ impl<'a> Entry<'a> {
     }
 }
 
-fn shortened(text: &str) -> String {
-    match text.char_indices().nth(MAX_TEXT) {
+fn shortened(text: &str, most: usize) -> String {
+    match text.char_indices().nth(most) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
     }
@@ -291,7 +303,11 @@ fn teams(entries: &[Entry<'_>]) -> Value {
 }
 
 fn pagerduty(key: &RoutingKey, entry: &Entry<'_>) -> Value {
-    let action = entry.action;
+    let action = match entry.action {
+        ActionPhase::Start if entry.notice.silence().is_some() => "acknowledge",
+        ActionPhase::Start => "trigger",
+        ActionPhase::End => "resolve",
+    };
     let incident = &entry.notice.report;
     let summary = entry.summary();
     let mut details = incident.labels.clone();
@@ -300,7 +316,7 @@ fn pagerduty(key: &RoutingKey, entry: &Entry<'_>) -> Value {
     }
     json!({
         "routing_key": key.0,
-        "event_action": if action == ActionPhase::Start { "trigger" } else { "resolve" },
+        "event_action": action,
         "dedup_key": format!("heartprobe-{}", incident.id),
         "payload": {
             "summary": summary, "source": incident.scope.chars().take(255).collect::<String>(), "severity": incident.severity,

@@ -1,4 +1,8 @@
 //! The result of a rule, for the actions that serve it themselves: files, DNS and HAProxy's agent check.
+//!
+//! If the rule acts on zombies, `dns` and `file` list a new host only after its services have been
+//! heard, unless no other host is up. They do not wait for a service whose heartbeats are 20
+//! minutes or more apart. During a hold, `dns` lists new hosts at once.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 

@@ -4,7 +4,7 @@
 //! attempts, and then repeats it for 15 minutes.
 
 use std::{
-    slice,
+    fmt, slice,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
@@ -25,7 +25,7 @@ use crate::{
     ActionError, ActionEvent, DeliveryContext, DeliveryError, MessageFormat, Template,
     kinds::kind::{ActionKind, OrderPolicy, Task},
     orders::{
-        delivery::{FailureKind, http_date},
+        delivery::{FailureKind, http_date, quote},
         shared_orders::{AdminState, ReceiverId},
     },
 };
@@ -59,12 +59,28 @@ pub struct Webhook {
     pub timeout: Duration,
 }
 
+/// The response of a server that has accepted a message.
+#[derive(Debug)]
+pub struct Accepted {
+    status: String,
+    quote: String,
+    /// The server's time.
+    date: Option<SystemTime>,
+}
+
+impl fmt::Display for Accepted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let colon = if self.quote.is_empty() { "" } else { ": " };
+        write!(f, "{}{colon}{}", self.status, self.quote)
+    }
+}
+
 /// A secret that the receiver has, too.
 #[derive(Clone, PartialEq, Eq)]
 pub struct WebhookSecret(Vec<u8>);
 
-impl std::fmt::Debug for WebhookSecret {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+impl fmt::Debug for WebhookSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("WebhookSecret")
     }
 }
@@ -75,8 +91,7 @@ impl WebhookSecret {
     /// # Errors
     /// If it is something else. The message does not contain it.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let secret =
-            text.trim().strip_prefix(PREFIX).and_then(|secret| STANDARD.decode(secret).ok());
+        let secret = text.strip_prefix(PREFIX).and_then(|secret| STANDARD.decode(secret).ok());
         let secret = secret.filter(|secret| SIZES.contains(&secret.len()));
         secret.map(Self).ok_or_else(|| {
             let least = SIZES.start();
@@ -128,7 +143,7 @@ impl ActionKind for Webhook {
         event: &'a ActionEvent,
         _: &'a DeliveryContext,
     ) -> Task<'a, Result<AdminState, DeliveryError>> {
-        Box::pin(async move { self.send(slice::from_ref(event)).await.map(|()| AdminState::Ready) })
+        Box::pin(async move { self.send(slice::from_ref(event)).await.map(|_| AdminState::Ready) })
     }
 
     fn identity(&self) -> Option<&Template> {
@@ -156,7 +171,16 @@ impl Webhook {
             return Err(ActionError::BatchWithoutFormat);
         };
         if let Some(body) = &self.body {
-            return body.render(Serde(event), 1);
+            if event.incident.is_none() {
+                return body.render(Serde(event), 1);
+            }
+            match body.render_page(Serde(event)) {
+                Ok(text) => return Ok(text),
+                Err(error) => {
+                    let rule = &event.rule;
+                    tracing::warn!(%rule, "action {rule}: sending the built-in body, because its own fails: {error}");
+                }
+            }
         }
         let message = WebhookMessage {
             r#type: format!("heartprobe.{}", event.action.name()),
@@ -205,9 +229,9 @@ impl Webhook {
     ///
     /// # Errors
     /// If a server does not answer in time, or with something else than success.
-    pub(crate) async fn send(&self, events: &[ActionEvent]) -> Result<(), DeliveryError> {
+    pub async fn send(&self, events: &[ActionEvent]) -> Result<Vec<Accepted>, DeliveryError> {
         if let [url] = &*self.urls {
-            return self.send_to(url, events).await;
+            return Ok(vec![self.send_to(url, events).await?]);
         }
         let spawn = |url: &Uri| {
             let webhook = self.clone();
@@ -216,14 +240,18 @@ impl Webhook {
             tokio::spawn(async move { webhook.send_to(&url, &events).await })
         };
         let tasks: Vec<_> = self.urls.iter().map(spawn).collect();
+        let mut accepted = Vec::new();
         let mut errors = Vec::new();
         for task in tasks {
             let aborted = |error| Err(DeliveryError::transient(error));
-            errors.extend(task.await.unwrap_or_else(aborted).err());
+            match task.await.unwrap_or_else(aborted) {
+                Ok(response) => accepted.push(response),
+                Err(error) => errors.push(error),
+            }
         }
         // The overload of one instance must not pause the others.
         let kind = match errors.len() {
-            0 => return Ok(()),
+            0 => return Ok(accepted),
             failed if failed < self.urls.len() => FailureKind::Partial,
             _ if errors.iter().any(|error| error.kind.is_retryable()) => FailureKind::Transient,
             _ => FailureKind::Refused,
@@ -232,23 +260,24 @@ impl Webhook {
     }
 
     /// Sends a message to one server, and again by the server's clock if that gave the message another meaning.
-    async fn send_to(&self, url: &Uri, events: &[ActionEvent]) -> Result<(), DeliveryError> {
+    async fn send_to(&self, url: &Uri, events: &[ActionEvent]) -> Result<Accepted, DeliveryError> {
         let now = SystemTime::now();
-        if let (Some(date), Some(format)) = (self.post(url, events, now).await?, &self.format)
+        let accepted = self.post(url, events, now).await?;
+        if let (Some(date), Some(format)) = (accepted.date, &self.format)
             && format.is_misdated(events, now, date)
         {
-            self.post(url, events, date).await?;
+            return self.post(url, events, date).await;
         }
-        Ok(())
+        Ok(accepted)
     }
 
-    /// Sends one request as of `now`. Returns the server's time, if the response has it.
+    /// Sends one request as of `now`.
     async fn post(
         &self,
         url: &Uri,
         events: &[ActionEvent],
         now: SystemTime,
-    ) -> Result<Option<SystemTime>, DeliveryError> {
+    ) -> Result<Accepted, DeliveryError> {
         let request = self.request(url, events, now);
         let request = request.map_err(DeliveryError::refused)?;
         let answer = timeout(self.timeout, self.client.send(request, MAX_RESPONSE)).await;
@@ -256,16 +285,15 @@ impl Webhook {
         let server = url.authority().map_or("", |at| at.as_str());
         let late = |_| DeliveryError::transient(format!("no answer from {server} in time"));
         let answer = answer.map_err(late)?.map_err(DeliveryError::transient)?;
+        let status = format!("{server} answered {}", answer.status());
+        let said = String::from_utf8_lossy(answer.body());
         if answer.status().is_success() {
             let date = answer.headers().get(DATE);
-            return Ok(date.and_then(|date| http_date(date.to_str().ok()?)));
+            let date = date.and_then(|date| http_date(date.to_str().ok()?));
+            return Ok(Accepted { status, quote: quote(&said, url), date });
         }
-        let said = String::from_utf8_lossy(answer.body());
-        Err(DeliveryError::new(
-            FailureKind::of_response(&answer, SystemTime::now()),
-            format!("{server} answered {}", answer.status()),
-        )
-        .quoting(&said, url))
+        let kind = FailureKind::of_response(&answer, SystemTime::now());
+        Err(DeliveryError::new(kind, status).quoting(&said, url))
     }
 }
 
@@ -279,13 +307,29 @@ mod tests {
     /// The example of the specification.
     #[test]
     fn messages_are_signed_as_receivers_expect() {
-        let secret = WebhookSecret::parse("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\n").unwrap();
+        let secret = WebhookSecret::parse("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw").unwrap();
         let signature =
             secret.sign("msg_p5jXN8AQM9LWM0D4loKWxJek", 1_614_265_330, r#"{"test": 2432232314}"#);
         assert_eq!(signature, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=");
         for wrong in ["", "MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw", "whsec_AAAA", "whsec_%"] {
             assert!(WebhookSecret::parse(wrong).is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn page_has_the_built_in_body_if_its_template_fails() {
+        let webhook = Webhook {
+            urls: Vec::new(),
+            client: HttpClient::direct(),
+            secrets: Vec::new(),
+            headers: Vec::new(),
+            body: Template::parse("{{ labels.weight + 1 }}").ok(),
+            format: None,
+            timeout: Duration::from_mins(1),
+        };
+        let event = incident_event("tell", ActionPhase::Start, (&incident("a")).into(), false);
+        let body = webhook.message(&[event], SystemTime::now()).unwrap();
+        assert!(body.starts_with(r#"{"type":"heartprobe.start""#), "{body}");
     }
 
     #[tokio::test]

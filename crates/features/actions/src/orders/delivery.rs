@@ -51,6 +51,17 @@ pub struct Failure {
     pub last_line: Option<String>,
 }
 
+/// Returns the beginning of a response to a request for `url`, without the secrets of that URL.
+pub fn quote(body: &str, url: &Uri) -> String {
+    let path = url.path_and_query().map_or("", |path| path.as_str());
+    let path = percent_decode_str(path).decode_utf8_lossy();
+    let words = path.split(|char: char| !char.is_alphanumeric() && !"-_".contains(char));
+    let mut words: Vec<_> = words.filter(|word| word.len() >= MIN_SECRET).collect();
+    words.sort_by_key(|word| Reverse(word.len()));
+    let body = words.iter().fold(body.to_owned(), |body, word| body.replace(word, "***"));
+    format!("{:.QUOTED$}", body.trim())
+}
+
 #[cfg(test)]
 impl From<FailureKind> for Failure {
     fn from(kind: FailureKind) -> Self {
@@ -83,13 +94,7 @@ impl DeliveryError {
     /// Adds the body of the response from `url`, without the words of its path and query. Error
     /// pages often repeat those, with their own escapes for the characters between the words.
     pub(crate) fn quoting(mut self, body: &str, url: &Uri) -> Self {
-        let path = url.path_and_query().map_or("", |path| path.as_str());
-        let path = percent_decode_str(path).decode_utf8_lossy();
-        let words = path.split(|char: char| !char.is_alphanumeric() && !"-_".contains(char));
-        let mut words: Vec<_> = words.filter(|word| word.len() >= MIN_SECRET).collect();
-        words.sort_by_key(|word| Reverse(word.len()));
-        let body = words.iter().fold(body.to_owned(), |body, word| body.replace(word, "***"));
-        self.quote = format!(": {:.QUOTED$}", body.trim());
+        self.quote = format!(": {}", quote(body, url));
         self
     }
 

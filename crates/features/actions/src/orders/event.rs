@@ -3,7 +3,10 @@
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc, time::SystemTime};
 
 use heartprobe_fleet::{Fleet, ServiceId, Target, TargetId, label_texts};
-use heartprobe_live::{events::Subject, incidents::report::IncidentReport};
+use heartprobe_live::{
+    events::Subject,
+    incidents::report::{IncidentReport, SilenceReport},
+};
 use heartprobe_verdicts::{
     cause::{Cause, CauseFacts, CauseKind},
     verdict::State,
@@ -73,6 +76,27 @@ impl From<State> for ReportedState {
         Self::Verdict(state)
     }
 }
+
+/// The keys that an [`ActionEvent`] can have.
+pub const KEYS: [&str; 17] = [
+    "id",
+    "rule",
+    "action",
+    "group",
+    "target",
+    "service",
+    "address",
+    "labels",
+    "from",
+    "to",
+    "cause",
+    "explanation",
+    "facts",
+    "since",
+    "time",
+    "token",
+    "incident",
+];
 
 /// An order, with all that receivers may need. Its JSON is documented in `docs/reference/actions.md`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -147,6 +171,13 @@ pub struct IncidentNotice {
     /// The output of the failed run, if the rule asks for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<String>,
+}
+
+impl IncidentNotice {
+    /// Returns the silence, if the message is an update that reports it.
+    pub fn silence(&self) -> Option<&SilenceReport> {
+        if self.update { self.report.silenced.as_ref() } else { None }
+    }
 }
 
 impl ActionEvent {

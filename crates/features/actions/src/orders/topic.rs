@@ -1,4 +1,7 @@
 //! How monitors tell each other what the leader's actions have done: by messages of the byte 253 and JSON.
+//!
+//! With `observers: 1`, actions start 3 s later, so that a monitor can first notice its own
+//! isolation.
 
 use futures_util::future::BoxFuture;
 use heartprobe_cluster::{
@@ -7,7 +10,6 @@ use heartprobe_cluster::{
     json_message,
     topic::{Announcer, Topic, TopicMessage},
 };
-use heartprobe_live::maintenance::Maintenance;
 use heartprobe_time::Moment;
 use tokio::sync::watch;
 
@@ -25,7 +27,7 @@ struct AnnouncedOrders<'a> {
 }
 
 impl Announcer for AnnouncedOrders<'_> {
-    fn news(&mut self, _: &Maintenance) -> Vec<Vec<u8>> {
+    fn news(&mut self) -> Vec<Vec<u8>> {
         self.changes.mark_unchanged();
         let changes = self.orders.changes(&mut self.sent);
         let messages = changes.iter().map(|change| json_message::encode(ORDERS, &*change.orders));
@@ -86,7 +88,7 @@ pub(crate) mod tests {
         for kind in [Down, Certificate, Unwatched, IncidentKind::Unknown] {
             own.merge(orders(kind));
         }
-        for message in own.announcer(1).news(&Maintenance::default()) {
+        for message in own.announcer(1).news() {
             assert!(other.hear(&TopicMessage::parse(0, &message).unwrap()).unwrap());
         }
         assert_eq!(other.of("page").len(), 3);

@@ -166,7 +166,9 @@ fn last_host_that_may_serve_returns_although_it_misses_pings() {
 
 #[test]
 fn haproxy_gets_a_critical_host_back_for_a_zombie_but_not_a_dead_one() {
-    for (state, expected) in [(Critical, "up 100%"), (Dead, "")] {
+    for (state, drained, expected) in
+        [(Critical, &["1"][..], "up 100%"), (Dead, &["0", "1"], "down #dead")]
+    {
         let mut pool = with(30, &[state.into(), Zombie.into()]);
         pool.miss_pings(0);
         if state == Dead {
@@ -174,7 +176,7 @@ fn haproxy_gets_a_critical_host_back_for_a_zombie_but_not_a_dead_one() {
         }
         assert_eq!(pool.active(1), ["0"]);
         pool.set(1, [Zombie, Dead]);
-        assert_eq!(pool.active(1), ["1"]);
+        assert_eq!(pool.active(1), drained);
         assert_eq!(pool.answer(0), expected);
     }
 }

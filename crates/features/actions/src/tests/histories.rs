@@ -151,11 +151,11 @@ fn host_without_a_verdict_is_not_drained_when_a_place_becomes_free() {
 }
 
 #[test]
-fn drained_host_keeps_its_place_against_an_equal_one_that_failed_earlier() {
-    let mut pool = Pool::new(balancer());
-    for (host, state, drained) in [(0, Dead, "0"), (1, Zombie, "1"), (1, Dead, "1")] {
-        pool.set(host, [state, Dead]);
-        assert_eq!(pool.active(1), [drained]);
+fn dead_hosts_need_no_place_while_half_of_the_group_is_up() {
+    let mut pool = Pool::sized(6, balancer());
+    for (host, drained) in (0..).zip([1, 2, 3, 3, 3, 0]) {
+        pool.set(host, [Dead, Dead]);
+        assert_eq!(pool.active(1), ["0", "1", "2"][..drained], "after the death of {host}");
     }
 }
 
@@ -190,7 +190,7 @@ fn new_leader_keeps_the_rank_of_a_zombie_without_a_verdict() {
     }
     assert_eq!(follower.active(1), ["1"]);
     follower.actor.runner.leads = true;
-    assert_eq!(follower.active(60), ["1"]);
+    assert_eq!(follower.active(60), ["1", "2"]);
     follower.set(1, [Up, Up]);
     assert_eq!(follower.active(60), ["2"]);
 }

@@ -13,7 +13,7 @@ use crate::{decision::announcements::RuleVerdicts, kinds::rule_targets::RuleTarg
 
 pub const SIZE: u32 = 6;
 /// The size of the largest pool.
-pub const ROOM: u32 = 8;
+pub const ROOM: u32 = 16;
 pub const NOTHING: [&str; 0] = [];
 
 pub struct Pool {
@@ -214,7 +214,6 @@ impl Pool {
             plan: None,
             list: None,
             author: None,
-            outage: None,
         }]);
     }
 

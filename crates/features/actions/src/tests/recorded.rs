@@ -50,8 +50,8 @@ fn second_death_returns_no_host_to_dns() {
     pool.set(1, [Dead, Dead]);
     pool.starts(1);
     assert_eq!(effects(&pool, 0), ["drained"]);
-    assert_eq!(effects(&pool, 1), ["rule act held back by at_most"]);
-    assert_eq!([0, 1].map(|number| steps(&pool, number)), [vec![Started], vec![]]);
+    assert_eq!(effects(&pool, 1), ["drained"]);
+    assert_eq!([0, 1].map(|number| steps(&pool, number)), [[Started], [Started]]);
 }
 
 #[test]

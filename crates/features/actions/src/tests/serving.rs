@@ -64,9 +64,9 @@ fn places_go_to_zombies_then_to_dead_hosts_then_to_working_ones() {
     rule.states.push(State::Overloaded.into());
     let mut pool = Pool::new(rule);
     let failures = [[State::Overloaded, Up], [Dead, Dead], [Zombie, Dead]];
-    for (host, states) in (0..).zip(failures) {
+    for ((host, states), drained) in (0..).zip(failures).zip([&["0"][..], &["1"], &["1", "2"]]) {
         pool.set(host, states);
-        assert_eq!(pool.active(1), [host.to_string()]);
+        assert_eq!(pool.active(1), drained);
     }
     for host in [2, 1] {
         pool.set(host, [Up, Up]);
@@ -125,7 +125,8 @@ fn known_dead_host_uses_none_of_the_limit() {
         let mut pool = Pool::new(rule);
         pool.set(0, [Dead, Dead]);
         assert_eq!(pool.active(1), ["0"]);
-        (1..3).for_each(|host| pool.set(host, [Dead, Dead]));
+        // With fewer deaths, the hosts of a load balancer would need no place.
+        (1..=SIZE / 2).for_each(|host| pool.set(host, [Dead, Dead]));
         assert_eq!(pool.active(1), ["0"]);
         pool.set_window(0, true);
         assert_eq!(pool.active(1), ["0", "1"]);

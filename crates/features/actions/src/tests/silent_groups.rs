@@ -1,7 +1,9 @@
 //! The silence of a whole group starts no command.
 
-use State::{Dead, Up, Zombie};
+use State::{Dead, Pending, Up, Zombie};
 use heartprobe_fleet::{ExpectedService, Probe, Service};
+use heartprobe_live::mass_failures::PathBoard;
+use heartprobe_net::network::testing::network;
 use heartprobe_verdicts::session::SessionPolicy;
 
 use super::{pool::*, *};
@@ -70,19 +72,6 @@ fn neither_loopback_nor_an_unpinged_host_shows_that_pings_pass() {
 }
 
 #[test]
-fn check_config_names_the_only_pinged_host_of_a_group() {
-    for (size, at_most, is_named) in [(2, 30, true), (2, 100, false), (3, 30, false)] {
-        let mut rule = command(&[]);
-        rule.limits.at_most = at_most;
-        let rules = [Arc::new(rule)].into();
-        let fleet = fleet_with_odd_host(size, true);
-        let report =
-            crate::config::check::ActionReport { rules: &rules, fleet: &fleet }.to_string();
-        assert_eq!(report.contains("never acts when 1 dies"), is_named, "{report}");
-    }
-}
-
-#[test]
 fn failed_command_is_not_retried_while_the_group_is_silent() {
     let mut pool = Pool::new(command(&[]));
     let attempts = |pool: &mut Pool| {
@@ -98,7 +87,7 @@ fn failed_command_is_not_retried_while_the_group_is_silent() {
 #[test]
 fn host_that_the_rule_does_not_cover_shows_that_the_monitor_is_not_blind() {
     let mut rule = command(&[]);
-    rule.scope.targets = vec!["0".into(), "1".into()];
+    rule.scope.targets = ["0", "1"].into_iter().collect();
     let mut pool = Pool::new(rule);
     (0..5).for_each(|host| pool.set(host, [Dead, Dead]));
     assert_eq!(pool.starts(2), ["0"]);
@@ -159,4 +148,108 @@ fn command_is_not_repeated_while_the_group_is_silent() {
     assert_eq!(pool.starts(15), ["0", "0"]);
     (1..SIZE).for_each(|host| pool.set(host, [Dead, Dead]));
     assert_eq!(pool.starts(100), NOTHING);
+}
+
+#[test]
+fn pending_hosts_are_neither_silent_nor_well() {
+    let mut pool = Pool::new(command(&[]));
+    set_all(&pool, [Pending, Pending]);
+    (0..2).for_each(|host| pool.set(host, [Dead, Dead]));
+    assert_eq!(pool.starts(10), NOTHING);
+    assert_eq!(pool.actor.runner.limit_notes().concat(), "");
+    (2..SIZE).for_each(|host| pool.set(host, [Up, Up]));
+    assert_eq!(pool.starts(1), ["0"]);
+}
+
+#[test]
+fn new_host_does_not_end_the_silence_of_its_group() {
+    let mut pool = Pool::new(command(&[]));
+    set_all(&pool, [Dead, Dead]);
+    assert_eq!(pool.starts(100), NOTHING);
+    pool.set(5, [Pending, Pending]);
+    assert_eq!(pool.starts(100), NOTHING);
+    pool.set(5, [Up, Up]);
+    assert_eq!(pool.starts(50), NOTHING);
+}
+
+#[test]
+fn last_host_of_a_pair_fails_alone_if_the_other_died_long_before() {
+    for (gap, expected) in [(20, &[][..]), (300, &["1"])] {
+        let rule = ActionRule { wait: Duration::from_secs(600), ..command(&[]) };
+        let mut pool = Pool::sized(2, rule);
+        pool.set(1, [Dead, Dead]);
+        assert_eq!(pool.starts(gap), NOTHING);
+        pool.set(0, [Dead, Dead]);
+        assert_eq!(pool.starts(900), expected);
+    }
+}
+
+#[test]
+fn host_in_a_window_is_no_part_of_a_silence() {
+    let mut pool = Pool::sized(2, command(&[]));
+    pool.set_window(0, true);
+    (0..2).for_each(|host| pool.set(host, [Dead, Dead]));
+    assert_eq!(pool.starts(30), ["1"]);
+}
+
+fn webhook() -> crate::ActionRule {
+    rule(Action::Webhook(crate::Webhook {
+        urls: Vec::new(),
+        client: heartprobe_http::HttpClient::default(),
+        secrets: Vec::new(),
+        headers: Vec::new(),
+        body: None,
+        format: None,
+        timeout: Duration::ZERO,
+    }))
+}
+
+#[test]
+fn webhook_acts_on_one_host_of_a_silent_group() {
+    let mut rule = webhook();
+    rule.limits.at_most = 90;
+    let mut pool = Pool::new(rule);
+    pool.set(0, [Dead, Dead]);
+    assert_eq!(pool.starts(300), ["0"]);
+    (1..SIZE).for_each(|host| pool.set(host, [Dead, Dead]));
+    assert_eq!(pool.starts(300), ["1"]);
+}
+
+#[test]
+fn webhook_starts_for_no_further_host_while_a_path_returns() {
+    let mut pool = pool_behind_a_failed_gateway(webhook());
+    assert_eq!(pool.starts(300), ["0"]);
+    pool.set(0, [Up, Up]);
+    assert_eq!(pool.starts(30), NOTHING);
+}
+
+/// Returns twelve hosts behind one gateway, of which eight have just died.
+fn pool_behind_a_failed_gateway(mut rule: crate::ActionRule) -> Pool {
+    rule.limits.at_most = 90;
+    let pool = Pool::sized(12, rule);
+    let board = pool.actor.live.extensions.board::<PathBoard>();
+    // Their switches have higher addresses.
+    board.network.store(network(&[("192.0.2.0/28", 2, Some("10.0.0.1"))]).into());
+    (0..8).for_each(|host| pool.set(host, [Dead, Dead]));
+    pool
+}
+
+#[test]
+fn command_waits_for_a_mass_failure_of_the_gateway_and_a_minute_more() {
+    let mut pool = pool_behind_a_failed_gateway(command(&[]));
+    assert_eq!(pool.starts(300), NOTHING);
+    assert!(pool.actor.runner.limit_notes().concat().contains("part of a mass failure"));
+    (4..8).for_each(|host| pool.set(host, [Up, Up]));
+    assert_eq!(pool.starts(300), NOTHING, "a third is above half the threshold");
+    (1..4).for_each(|host| pool.set(host, [Up, Up]));
+    assert_eq!(pool.starts(58), NOTHING);
+    assert_eq!(pool.starts(3), ["0"]);
+}
+
+#[test]
+fn lasting_mass_failure_holds_back_no_later_death() {
+    let mut pool = pool_behind_a_failed_gateway(command(&[]));
+    assert_eq!(pool.starts(300), NOTHING);
+    pool.set(8, [Dead, Dead]);
+    assert_eq!(pool.starts(5), ["8"]);
 }

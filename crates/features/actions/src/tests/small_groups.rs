@@ -97,7 +97,10 @@ fn broken_promise(group: &[Host], at_most: u8, drained: &[bool]) -> Option<&'sta
     let may_be_up = |host: Host| is_up(host) || matches!(host.0, Is(Critical | Unknown));
     let has_failed = |host: Host| matches!(host.0, Is(Dead | Zombie));
     let is_exempt = |host: Host| host.1 && (has_failed(host) || host.0 == Restarting);
-    let takes_place = |&(&host, &is_out): &(&Host, &bool)| is_out && !is_exempt(host);
+    let is_dead = |host: Host| matches!(host.0, Is(Dead) | CutOff);
+    let takes_place =
+        |&(&host, &is_out): &(&Host, &bool)| is_out && !is_exempt(host) && !is_dead(host);
+    let is_half_up = 2 * group.iter().filter(|&&host| is_up(host)).count() >= group.len();
     let places = ActionLimits { at_most, per_minute: 60 }.limit(group.len());
     let promises = if at_most == 100 {
         let matches = |host: Host| host.1 || has_failed(host) || host.0 == Restarting;
@@ -106,13 +109,17 @@ fn broken_promise(group: &[Host], at_most: u8, drained: &[bool]) -> Option<&'sta
         vec![
             (!drained.contains(&false), "one host stays in service"),
             (group.iter().zip(drained).filter(takes_place).count() > places, "at_most holds"),
+            (
+                is_half_up && any(false, &|host| host.0 == Is(Dead)),
+                "a dead host is out while half are up",
+            ),
             (exists(&is_up) && !any(false, &is_up), "a host that is up stays in service"),
             (
                 !exists(&may_be_up) && any(true, &|host| !is_exempt(host) && host.0 != Is(Dead)),
                 "only dead hosts are drained while no host is up",
             ),
             (
-                !exists(&|host| !matches!(host.0, Is(Dead) | CutOff)) && any(true, &|host| !host.1),
+                !exists(&|host| !is_dead(host)) && any(true, &|host| !host.1),
                 "no host is drained if all are dead",
             ),
             (

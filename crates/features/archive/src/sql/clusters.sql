@@ -12,4 +12,6 @@ FROM heartprobe.clusters, LATERAL (
             'since', heartprobe_data.rfc3339(started), 'url', incidents.url)
         ORDER BY array_position('{critical,warning}', severity), peak > 1 DESC, started DESC) AS lines
     FROM heartprobe.incidents WHERE incidents.cluster = clusters.cluster AND ended IS NULL AND recovered IS NULL AND kind <> 'cluster'
+        AND NOT EXISTS (SELECT FROM heartprobe_data.incidents stored
+            WHERE (stored.cluster, stored.id) = (incidents.cluster, incidents.id) AND stored.report -> 'silenced' IS NOT NULL)
 ) lasting

@@ -31,6 +31,17 @@ export function load({ job }) {
 }
 
 /**
+ * Returns the jobs that the search finds.
+ * @param {string} text
+ * @param {number} limit
+ * @returns {Promise<import('./found.js').Matches>}
+ */
+export async function search(text, limit) {
+    const { jobs } = await ask('jobs', { text, limit });
+    return { title: 'Jobs', links: jobs.map(({ id }) => ({ name: id, view: { page: 'jobs', job: id } })) };
+}
+
+/**
  * Shows what was answered.
  * @param {{ jobs: Job[], next: ?string }} answer
  * @param {{ job: string }} view
@@ -40,16 +51,34 @@ export function show({ jobs, next }, view) {
         showOne(jobs[0]);
         return;
     }
-    const columns = ['State', 'Job', 'Schedule', 'Last runs', 'Due', 'Fault'];
-    const row = (job) => [mark(job), link(job), job.schedule, strip(job.runs), time(job.due), fault(job) ?? (job.refusal ? `a request was refused on ${time(job.refusal.time)}` : '')];
     const none = view.job ? 'There is no such job.' : 'No job is configured.';
     const note = jobs.length === 0 ? none : next ? `These are the first ${LISTED}, those with a fault first.` : '';
     const faults = jobs.filter(({ fault }) => fault).length;
     showParts(page, [
         ['all', () => element('h1', {}, 'Jobs')],
-        [jobs, () => table(`${faults} of ${jobs.length} with a fault`, columns, jobs.map(row))],
+        [jobs, () => jobTable(`${faults} of ${jobs.length} with a fault`, jobs)],
         [note, () => element('p', { className: 'note' }, note)],
     ]);
+}
+
+/**
+ * Returns the part of a host's page with its jobs, as `showParts` takes it.
+ * @param {{ group: string, target: string }} host
+ * @returns {Promise<[Job[], () => HTMLElement]>}
+ */
+export async function partOfHost({ group, target }) {
+    const { jobs } = await ask('jobs', { target: `${group}/${target}`, limit: LISTED });
+    return [jobs, () => jobTable('Jobs', jobs)];
+}
+
+/**
+ * @param {string} title
+ * @param {Job[]} jobs
+ * @returns {HTMLElement}
+ */
+function jobTable(title, jobs) {
+    const row = (job) => [mark(job), link(job), job.schedule, strip(job.runs), time(job.due), fault(job) ?? (job.refusal ? `a request was refused on ${time(job.refusal.time)}` : '')];
+    return table(title, ['State', 'Job', 'Schedule', 'Last runs', 'Due', 'Fault'], jobs.map(row));
 }
 
 /**

@@ -1,4 +1,8 @@
 //! The runs that maintenance excuses. The monitor forgets a window when it is over, so the record keeps its period.
+//!
+//! If a run is due in a window, a `cron` job is next due at its first time after the window, and a
+//! job with `every` one period after the window. A failure in a window does not count towards
+//! `failed_after`.
 
 use std::ops::Range;
 

@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     members::Member,
-    overview::{LatencyGraph, POINTS, graphs},
+    overview::{LatencyGraph, Tiers, graphs},
     steps::times,
 };
 use crate::{
@@ -87,11 +87,11 @@ pub(super) async fn get_fleet(
     let live = &shared.web.exporter.live;
     let board = live.extensions.board::<LatencyBoard>();
     let fleet = live.fleet.load_full();
-    let tier = board.tier_for(&times, now, POINTS);
+    let tiers = Tiers::of(&board, &times, now);
     let mut page = FleetLatency {
         since: rfc3339(times.start * 1_000),
         until: rfc3339(times.end * 1_000),
-        step_seconds: tier.step,
+        step_seconds: tiers.small.step,
         ..FleetLatency::default()
     };
     let Some(folder) = board.folder.get().cloned() else {
@@ -105,11 +105,11 @@ pub(super) async fn get_fleet(
         page.recorded = true;
         page.count = members.len();
         if members.len() > MAX_RANKED {
-            members = worst_at_end(&folder, &members, tier, &times, order)?;
+            members = worst_at_end(&folder, &members, tiers.small, &times, order)?;
         }
         page.ranked = members.len();
         (page.graphs, page.damage) =
-            graphs(&board, &folder, &members, tier, &times, order, skip..skip + GRAPHS)?;
+            graphs(&board, &folder, &members, tiers, &times, order, skip..skip + GRAPHS)?;
         Ok(page)
     };
     Ok(answer(&read_history(&shared, read).await?))

@@ -21,8 +21,9 @@ use heartprobe_web::{
 use serde::{Deserialize, Serialize};
 
 use super::{
+    figures::LatencyFigures,
     members::{Member, MemberKind, Members},
-    steps::{LatencyStep, rounded, seconds, times},
+    steps::{LatencyStep, times},
 };
 use crate::{
     DamagedFiles, Point, Tier,
@@ -35,7 +36,7 @@ use crate::{
 const GRAPHS: usize = 24;
 
 /// A small graph has at most so many steps, unless even the longest steps are more.
-pub(super) const POINTS: u64 = 200;
+const POINTS: u64 = 200;
 
 /// What is asked for.
 #[derive(Debug, Deserialize)]
@@ -93,27 +94,42 @@ pub(super) struct LatencyGraph {
     zone: Vec<[String; 2]>,
     /// Whether the delay and loss of this group or zone now include HTTP or TLS targets.
     requests: bool,
-    /// The fraction of the observed time in which its hosts were down.
-    down: f64,
-    /// The fraction of pings that live hosts lost.
-    loss: f64,
-    /// The highest median round-trip time of a step, s; `null`: there was no reply.
-    highest_median_seconds: Option<f64>,
+    #[serde(flatten)]
+    figures: LatencyFigures,
     /// The steps that were recorded, the oldest first.
     steps: Vec<LatencyStep>,
 }
 
 impl LatencyGraph {
-    fn new(board: &LatencyBoard, member: &Member, totals: &Totals, points: Vec<Point>) -> Self {
+    fn new(
+        board: &LatencyBoard,
+        member: &Member,
+        figures: LatencyFigures,
+        points: Vec<Point>,
+    ) -> Self {
         Self {
             group: member.group.clone(),
             target: member.target.clone(),
             zone: member.zone.clone(),
             requests: board.has_requests(&member.series),
-            down: rounded(totals.down()),
-            loss: rounded(totals.loss()),
-            highest_median_seconds: totals.highest_median.map(seconds),
+            figures,
             steps: points.into_iter().map(Into::into).collect(),
+        }
+    }
+}
+
+/// The steps that a small graph draws, and those of the large one, which give its figures.
+#[derive(Clone, Copy)]
+pub(super) struct Tiers {
+    pub small: Tier,
+    large: Tier,
+}
+
+impl Tiers {
+    pub fn of(board: &LatencyBoard, times: &Range<u64>, now: u64) -> Self {
+        Self {
+            small: board.tier_for(times, now, POINTS),
+            large: board.tier_for(times, now, super::POINTS),
         }
     }
 }
@@ -123,7 +139,7 @@ pub(super) fn graphs(
     board: &LatencyBoard,
     folder: &Path,
     members: &[Member],
-    tier: Tier,
+    Tiers { small: tier, large }: Tiers,
     times: &Range<u64>,
     order: Order,
     places: Range<usize>,
@@ -133,9 +149,13 @@ pub(super) fn graphs(
     let keys: Vec<_> = members.iter().map(|member| member.series.key()).collect();
     let mut ranked = rank(folder, &keys, tier, times.clone(), order, &mut damaged)?;
     put_unused_last(&mut ranked, members);
-    for (at, totals) in ranked.into_iter().take(places.end).skip(places.start) {
-        let points = read(folder, keys[at], tier, times.clone(), &mut damaged)?;
-        graphs.push(LatencyGraph::new(board, &members[at], &totals, points));
+    for (at, _) in ranked.into_iter().take(places.end).skip(places.start) {
+        let mut points = read(folder, keys[at], large, times.clone(), &mut damaged)?;
+        let figures = LatencyFigures::of(&points, large);
+        if tier != large {
+            points = read(folder, keys[at], tier, times.clone(), &mut damaged)?;
+        }
+        graphs.push(LatencyGraph::new(board, &members[at], figures, points));
     }
     Ok((graphs, note_damage(damaged)))
 }
@@ -156,7 +176,7 @@ pub(super) async fn get_overview(
     let skip = query.skip.0 as usize;
     let live = shared.web.exporter.live.clone();
     let board = live.extensions.board::<LatencyBoard>();
-    let tier = board.tier_for(&times, now, POINTS);
+    let tiers = Tiers::of(&board, &times, now);
     let find = move || Members::find(&live, query.group.as_deref(), query.label.as_ref(), query.of);
     let found = threads::run_at_low_priority(&threads::SEARCHES, find).await;
     let members =
@@ -169,13 +189,13 @@ pub(super) async fn get_overview(
         damage: None,
         since: rfc3339(times.start * 1_000),
         until: rfc3339(times.end * 1_000),
-        step_seconds: tier.step,
+        step_seconds: tiers.small.step,
         graphs: Vec::new(),
     };
     if let Some(folder) = board.folder.get().cloned() {
         let members = members.candidates;
         let places = skip..skip + GRAPHS;
-        let read = move |_: &Path| graphs(&board, &folder, &members, tier, &times, order, places);
+        let read = move |_: &Path| graphs(&board, &folder, &members, tiers, &times, order, places);
         (overview.graphs, overview.damage) = read_history(&shared, read).await?;
     }
     Ok(answer(&overview))

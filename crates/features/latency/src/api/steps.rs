@@ -8,9 +8,8 @@ use heartprobe_web::api::parameters::TimeParameter;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    DamagedFiles, PERCENTILES, PingCounts, PingEndpoints, Point, Tier,
-    counts::COUNTS_FOLDER,
-    read::{read, read_records},
+    DamagedFiles, PERCENTILES, PingCounts, PingEndpoints, Point, Tier, counts::COUNTS_FOLDER,
+    read::read_records,
 };
 
 pub(super) const DAY: u64 = 86_400;
@@ -58,15 +57,15 @@ pub(crate) struct LatencyStep {
     unreachable: Option<f64>,
 }
 
-/// Returns the steps of a series as [`read`] does, with the numbers of their pings.
-pub(crate) fn read_steps(
+/// Adds the numbers of their pings to the `points` of a series.
+pub(crate) fn counted_steps(
+    points: Vec<Point>,
     folder: &Path,
     key: u64,
     tier: Tier,
     times: &Range<u64>,
     damaged: &mut DamagedFiles,
 ) -> io::Result<Vec<LatencyStep>> {
-    let points = read(folder, key, tier, times.clone(), damaged)?;
     let counts =
         read_records::<PingCounts>(&folder.join(COUNTS_FOLDER), key, tier, times.clone(), damaged)?;
     let step = |point: Point| {

@@ -2,7 +2,7 @@
 
 import { go } from './address.js';
 import { withParameters } from './choices.js';
-import { fitted } from './smoke.js';
+import { csvLink, fitted } from './smoke.js';
 import { hasMeasurements, plot, recordedMillis, smallPlot } from './smoke-plot.js';
 import { list } from './table.js';
 import { duration, element, number } from './text.js';
@@ -11,9 +11,6 @@ import { selectorOfZone } from './zones.js';
 
 /** The width for which a small graph is drawn, in pixels. It is scaled to fit the screen or the paper. */
 const SMALL_WIDTH = 380;
-
-/** @type {Record<number, string>} The API's names of the lengths of steps, by their seconds. */
-const STEP_NAMES = { 60: '1m', 900: '15m', 3_600: '1h', 43_200: '12h' };
 
 /** @typedef {import('./smoke-plot.js').Step & { unreachable?: number }} Step */
 /** @typedef {{ sources: string[], destinations: string[], addresses: number }} Endpoints */
@@ -117,15 +114,13 @@ function graphNotes(graphs, timeZone) {
  * @returns {HTMLElement}
  */
 export function largeGraph(graph, incidents, timeZone, width) {
-    const { labels, since, until } = graph;
-    const subject = labels[0][0] === 'group' ? labels[0] : ['label', selectorOfZone(labels)];
-    const parameters = Object.entries({ since, until, step: STEP_NAMES[graph.step_seconds], format: 'csv' }).filter(([, value]) => value);
-    const numbers = new URL(`api/v1/latency?${new URLSearchParams([subject, ...parameters])}`, document.baseURI);
+    const { labels } = graph;
+    const subject = labels[0][0] === 'group' ? { group: labels[0][1] } : { label: selectorOfZone(labels) };
     /** @type {(from: Date, to: Date) => void} */
     const zoom = (from, to) => go(withParameters({ since: from.toISOString(), until: to.toISOString(), period: '' }));
-    // The averages of the steps would differ slightly from the report's own figures.
+    // The report has its own figures.
     const caption = `Round-trip times above, loss below, in steps of ${duration(graph.step_seconds)}`;
-    const head = [element('h2', {}, `Delay and loss of ${quality(graph)[0]}`), element('a', { href: numbers, download: 'latency.csv' }, 'This graph as CSV')];
+    const head = [element('h2', {}, `Delay and loss of ${quality(graph)[0]}`), csvLink(subject, graph, 'This graph as CSV')];
     return element(
         'section',
         { className: 'smoke wide' },

@@ -1,9 +1,10 @@
 // Reads the period of a report as people say it, such as `last night`, in the report's time zone.
 
+import { readRange } from './time-range.js';
+import { instantOf, wallTime } from './time-zone.js';
+
 /** The hours at which a night begins and ends. */
 const [EVENING, MORNING] = [18, 8];
-
-const HOUR = 3_600_000;
 
 /** @typedef {{ year: number, month: number, day: number, weekday: number }} Today Months begin at 0, weeks on Monday. */
 
@@ -27,7 +28,7 @@ export const PERIODS = Object.keys(NAMED);
 export class PeriodError extends Error {}
 
 /**
- * Returns the parameters of the API for a period: a name, a month, a day, or a length such as `12h` that ends now.
+ * Returns the parameters of the API for a period: a name, a month, a day, or what “Go to” takes.
  * @param {string} text
  * @param {string} timeZone
  * @param {number} now
@@ -38,17 +39,22 @@ export function readPeriod(text, timeZone, now) {
     if (/^\d{4}-\d\d$/.test(period)) {
         return { month: period };
     }
-    if (/^(\d+[mhd])+$/.test(period)) {
-        return { since: period };
+    try {
+        wallTime(now, timeZone);
+    } catch {
+        throw new PeriodError(`unknown time zone “${timeZone}”: expected one such as Europe/Berlin, UTC or +01:00`);
     }
     const date = new Date(period);
     const isDay = /^\d{4}-\d\d-\d\d$/.test(period) && date.toJSON()?.startsWith(period);
     if (!isDay && !PERIODS.includes(period)) {
-        throw new PeriodError(`unknown period “${text}”: expected ${PERIODS.join(', ')}, a month such as 2026-11, a day such as 2026-11-30, or a length such as 12h`);
+        const range = readRange(period, now, timeZone);
+        if (!range?.since) {
+            throw new PeriodError(`unknown period “${text}”: expected ${PERIODS.join(', ')}, a month such as 2026-11, a day such as 2026-11-30, past times such as 13:20 to 13:30, or a length such as 12h`);
+        }
+        return range.until ? { since: range.since, until: range.until } : range;
     }
-    const wall = wallClock(timeZone);
-    const ends = isDay ? NAMED.today(partsOf(date)) : NAMED[period](partsOf(new Date(wall(now))));
-    const [since, until] = ends.map((end) => new Date(instantOf(Date.UTC(...end), wall)).toISOString());
+    const ends = isDay ? NAMED.today(partsOf(date)) : NAMED[period](partsOf(new Date(wallTime(now, timeZone).slice(0, 10))));
+    const [since, until] = ends.map((end) => new Date(instantOf(Date.UTC(...end), timeZone)).toISOString());
     return { since, until };
 }
 
@@ -58,33 +64,4 @@ export function readPeriod(text, timeZone, now) {
  */
 function partsOf(date) {
     return { year: date.getUTCFullYear(), month: date.getUTCMonth(), day: date.getUTCDate(), weekday: (date.getUTCDay() + 6) % 7 };
-}
-
-/**
- * Returns a function that tells what the clocks of a zone show at an instant, as if that were UTC.
- * @param {string} timeZone
- * @returns {(instant: number) => number}
- */
-function wallClock(timeZone) {
-    let format;
-    try {
-        format = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' });
-    } catch {
-        throw new PeriodError(`unknown time zone “${timeZone}”: expected one such as Europe/Berlin, UTC or +01:00`);
-    }
-    return (instant) => {
-        const [, sign = '+', hours = 0, minutes = 0] = format.format(instant).match(/([+-])(\d\d):(\d\d)/) ?? [];
-        return instant + Number(`${sign}1`) * (hours * HOUR + minutes * 60_000);
-    };
-}
-
-/**
- * Returns the first instant at which the clocks show this time or a later one: daylight saving skips or repeats midnight in some zones.
- * @param {number} shown
- * @param {(instant: number) => number} wall
- * @returns {number}
- */
-function instantOf(shown, wall) {
-    const byOffsets = [shown - 24 * HOUR, shown + 24 * HOUR].map((near) => shown - (wall(near) - near));
-    return Math.min(...byOffsets.filter((instant) => wall(instant) >= shown));
 }

@@ -1,13 +1,16 @@
 // The availability report, as a view that prints well.
 
 import { addressOf, go, selectorOf } from './address.js';
-import { ask } from './api.js';
+import { ask, withoutCommands } from './api.js';
 import { choice, withParameters } from './choices.js';
 import { breaks, incidentLink, symptom } from './incidents.js';
 import { QUALITY_COLUMNS, isDrawable, largeGraph, quality, siteFigures, smallGraphs } from './report-network.js';
 import { PERIODS, PeriodError, readPeriod } from './report-period.js';
+import { selectorIn } from './search.js';
+import { csvName } from './smoke.js';
 import { list, table } from './table.js';
 import { duration, element, hostName, number, showParts } from './text.js';
+import { writeRange } from './time-range.js';
 import { LOCAL_ZONE } from './time-zone.js';
 
 /** How many hosts are listed. */
@@ -18,7 +21,7 @@ const FRESH = 60_000;
 
 /** The fields of the form: the parameter of the address, the label, and an example. */
 const FIELDS = [
-    ['period', 'Period', 'YYYY-MM, 12h'],
+    ['period', 'Period', '2026-11, 12h, 13:20 to 13:30'],
     ['zone', 'Time zone', ''],
     ['label', 'Hosts', 'site=fra'],
     ['service', 'Service', 'api'],
@@ -60,11 +63,22 @@ export async function load(view) {
             if (error.cause !== 400 && !(error instanceof PeriodError)) {
                 throw error;
             }
-            return { mistake: error.message };
+            return { mistake: inWordsOfForm(error.message) };
         });
         last = { view, asked: Date.now(), answer };
     }
     return last.answer;
+}
+
+/**
+ * Returns a refusal with the name of the field in place of that of the API's parameter.
+ * @param {string} detail
+ * @returns {string}
+ */
+function inWordsOfForm(detail) {
+    const labels = { ...Object.fromEntries(FIELDS), since: 'Period', until: 'Period', month: 'Period' };
+    const named = withoutCommands(detail).replace(/^\w+(?=: )/, (name) => labels[name] ?? name);
+    return named.replace('a time before until and before now', 'one that has begun');
 }
 
 /**
@@ -92,9 +106,27 @@ export function show(report, view) {
     showParts(page, [
         [title, () => element('h1', {}, title)],
         [location.href, () => periods(view)],
-        [[location.href, report.parameters], () => form(view, report.parameters)],
+        [location.href, () => form(view, Boolean(report.mistake))],
         [[report, page.clientWidth], () => (report.mistake ? element('p', { role: 'alert' }, report.mistake) : content(report, view))],
     ]);
+    // The form stays while its report is renewed, so that it keeps what is being typed.
+    Object.assign(page.querySelector('.report-form a'), report.mistake ? { hidden: true } : csvOf(report));
+}
+
+/**
+ * Returns the properties of the link to all rows. It has the times of the report, however much later it is followed.
+ * @param {{ since: string, until: string, parameters: Record<string, string> }} report
+ * @returns {object}
+ */
+function csvOf({ since, until, parameters }) {
+    // The budget also counts the rest of a period that is still running.
+    const isRunning = Date.parse(parameters.until) > Date.parse(until);
+    const period = parameters.month ? {} : { since, until: isRunning ? parameters.until : until };
+    // The last minute of a period that ended a while ago is recorded, and the page has counted it.
+    const isSettled = parameters.until && Date.now() - Date.parse(until) > 120_000;
+    const asOf = isSettled ? {} : { as_of: until };
+    const href = withParameters({ ...parameters, ...period, ...asOf, format: 'csv' }, new URL('api/v1/report', document.baseURI));
+    return { href, download: csvName('availability', since, until), hidden: false };
 }
 
 /**
@@ -108,43 +140,48 @@ function periods(view) {
 }
 
 /**
- * Returns what was typed into a field as the API reads it: a plain name means a group, and a comma may be the decimal point.
- * @param {string} field
+ * Returns the selector for the field Hosts, which also takes the name of a group or a host, `GROUP/TARGET`, or an address.
  * @param {string} text
- * @returns {string}
+ * @returns {Promise<string>}
  */
-function meaning(field, text) {
-    const isNetwork = /^[\d.]+(\/\d+)?$|:/.test(text);
-    if (field === 'label' && !isNetwork && !/[=~]/.test(text)) {
+async function selectorOfHosts(text) {
+    if (!text || selectorIn(text) || /^\{|^\w+\s*(=|!=|!~)|^(\d+(\.\d+){3}|[\da-f]*:[\da-f]*:[\da-f:.]*)$/i.test(text)) {
+        return text;
+    }
+    const { groups } = await ask('groups').catch(() => ({ groups: [] }));
+    const names = groups.map(({ group }) => group);
+    if (names.includes(text)) {
         return selectorOf('group', text);
     }
-    return field === 'objective' ? text.replace(',', '.').replace(/\s*%$/, '') : text;
+    const group = names.find((name) => text.startsWith(`${name}/`));
+    return group ? `${selectorOf('group', group)},${selectorOf('target', text.slice(group.length + 1))}` : selectorOf('target', text);
 }
 
 /**
  * @param {Record<string, string>} view
- * @param {Record<string, string>} [parameters] Those of the report; a mistake has none.
+ * @param {boolean} isMistaken The time zone may then be unknown.
  * @returns {HTMLElement}
  */
-function form(view, parameters) {
+function form(view, isMistaken) {
+    // A range that was dragged in the graph is in the address, and not in `period`.
+    const range = view.period || isMistaken ? '' : writeRange(view, view.zone || LOCAL_ZONE);
+    const values = { ...view, period: view.period || range };
     const field = ([name, text, example]) =>
-        element('label', {}, text, element('input', { name, value: view[name], placeholder: example || LOCAL_ZONE, spellcheck: false }));
-    const csv = new URL('api/v1/report?format=csv', document.baseURI);
-    for (const [name, value] of Object.entries(parameters ?? {}).filter(([, value]) => value)) {
-        csv.searchParams.set(name, value);
-    }
-    const onsubmit = (event) => {
+        element('label', {}, text, element('input', { name, value: values[name], placeholder: example || LOCAL_ZONE, spellcheck: false }));
+    const onsubmit = async (event) => {
         event.preventDefault();
-        const address = addressOf({ page: 'report', group: view.group });
-        for (const [name, value] of [...new FormData(event.target)].filter(([, value]) => value.trim())) {
-            address.searchParams.set(name, meaning(name, value.trim()));
-        }
-        go(address);
+        const typed = Object.fromEntries([...new FormData(event.target)].map(([name, value]) => [name, value.trim()]));
+        typed.label = await selectorOfHosts(typed.label);
+        // A comma may be the decimal point.
+        typed.objective = typed.objective.replace(',', '.').replace(/\s*%$/, '');
+        // Its text would lose the seconds, and could mean two times when the clocks go back.
+        const kept = !view.period && typed.period === range ? { since: view.since, until: view.until, period: '' } : {};
+        go(withParameters({ ...typed, ...kept }, addressOf({ page: 'report', group: view.group })));
     };
     const actions = [
         element('button', {}, 'Show'),
         element('button', { type: 'button', onclick: () => print() }, 'Print'),
-        element('a', { href: csv, download: 'availability.csv', hidden: !parameters }, 'All rows as CSV'),
+        element('a', {}, 'All rows as CSV'),
     ];
     return element('form', { className: 'report-form', onsubmit }, ...FIELDS.map(field), ...actions);
 }
@@ -179,7 +216,7 @@ function content({ since, until, time_zone: timeZone, missing, objective, total,
         ...(objective ? [budget(times, length)] : []),
         lasted(times.longest_outage_seconds) + (times.target && times.explanation ? `: ${times.explanation}` : ''),
     ];
-    const host = ({ group, target, ambiguous }) => element('a', { href: addressOf({ group, target }) }, hostName({ group, target, ambiguous }));
+    const host = ({ group, target, ambiguous }) => element('a', { href: withParameters({ since, until }, addressOf({ group, target })) }, hostName({ group, target, ambiguous }));
     const what = (incident) => [incidentLink(incident), symptom(incident, timeZone), time.format(new Date(incident.since))];
     const cost = ({ incident, host_seconds: seconds }) => [...what(incident), summed(seconds)];
     const degradation = (incident) => [...what(incident), incident.until ? lasted((Date.parse(incident.until) - Date.parse(incident.since)) / 1e3) + breaks(incident) : 'not over'];

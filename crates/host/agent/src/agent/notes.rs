@@ -4,6 +4,9 @@
 //! serves a monitor that has restarted. Notes share the monitor's socket with heartbeats, and a
 //! whole fleet can fail at once, so the output is sent one part at a time. Only the reports
 //! of a failure get all parts, because its page does not wait for a session timeout.
+//!
+//! If very many services report a failure within the same second, their notes can overflow the
+//! socket of the monitor. A larger `net.core.rmem_max` prevents that.
 
 use std::time::Duration;
 

@@ -6,13 +6,14 @@
 
 use std::time::Duration;
 
+use heartprobe_os::clock;
 use tokio::{
     sync::{mpsc, watch},
     time::{Instant, sleep_until},
 };
 
 use crate::{
-    checks::{self, CheckResult, Failure},
+    checks::{CheckResult, Failure, StopWatch},
     config::ServiceConfig,
 };
 
@@ -82,10 +83,15 @@ pub async fn run(
     let mut schedule = Schedule::new(wanted.interval, wanted.timeout, Instant::now());
     let mut was_broken = false;
     let mut is_stopped = false;
+    let mut stops = StopWatch::default();
     loop {
         let (due, is_repeat) = schedule.next(Instant::now());
         sleep_until(due).await;
+        let began = clock::monotonic();
         let result = wanted.check.examine(wanted.timeout).await;
+        if result.outcome.is_ok() {
+            stops.note_pass(began);
+        }
         schedule.record(result.outcome.is_ok(), *slack.borrow(), Instant::now());
         let is_broken = matches!(result.outcome, Err(Failure::Broken(_)));
         if is_broken && let Some(unit) = wanted.restarted_unit() {
@@ -96,7 +102,7 @@ pub async fn run(
                 // The second report notices that there is no receiver.
                 let _ = reports.send(early).await;
             }
-            is_stopped = checks::is_stopped(unit).await.unwrap_or(is_stopped);
+            is_stopped = stops.is_stopped(unit, clock::monotonic()).await.unwrap_or(is_stopped);
         }
         is_stopped &= result.outcome.is_err();
         was_broken = is_broken;

@@ -1,6 +1,9 @@
 //! Chooses the spelling of this host's name for one monitor. Beats carry only a hash of the name,
 //! so a monitor cannot normalize it. Each monitor has its own choice, because the monitors of a
 //! cluster may accept different spellings during an upgrade.
+//!
+//! Only a refusal changes the spelling. There is none without acks, or from a monitor that adopts
+//! unknown services, so these senders need the exact name in `host` or `--host`.
 
 use heartprobe_values::host_name;
 use heartprobe_verdicts::beat_sequence::BeatAnswer;

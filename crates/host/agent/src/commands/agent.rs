@@ -81,7 +81,7 @@ impl AgentArgs {
         let hangup = signal(SignalKind::hangup())?;
         let web = match &self.listen {
             Some(address) => {
-                let access = heartprobe_http::server_config::follow(self.web_config, false)?;
+                let access = heartprobe_http::server_config::follow(self.web_config, false, None)?;
                 Some((bind(address).await?, access))
             }
             None => None,

@@ -1,4 +1,9 @@
 //! `heartprobe guard`.
+//!
+//! With `--kill`, a job survives a restart of the agent, a check that cannot look, and the takeover
+//! of a lost monitor's hosts, if these are over before the last ack expires. A takeover needs a
+//! session timeout of at least 11 s. On a resumed VM or snapshot, the job runs for about a second
+//! before `guard` notices.
 
 use std::{
     ffi::OsString, os::unix::process::CommandExt as _, path::PathBuf, process::ExitCode,

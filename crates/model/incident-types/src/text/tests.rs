@@ -16,7 +16,7 @@ fn sentence(cause: &str, tally: &str, sizes: &[u32]) -> String {
         ..Headline::draft(IncidentKind::Down, scope, Severity::Critical, 0, 0)
     }));
     for &affected in sizes {
-        incident.timeline.push(Milestone { time: 0, affected });
+        incident.timeline.push(Milestone { time: 0, affected, has_withdrawn: false });
         incident.affected = affected;
         incident.peak = incident.peak.max(affected);
     }

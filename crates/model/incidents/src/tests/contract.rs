@@ -88,6 +88,7 @@ impl History {
             self.fleet.tick();
             self.step();
             self.checker.resolve_after = self.settings.resolve_after.as_secs();
+            self.checker.is_cluster = self.monitors.len() > 1;
             let now = self.fleet.now;
             let hosts = &self.fleet.hosts;
             self.checker
@@ -210,6 +211,13 @@ fn contract_holds_in_arbitrary_histories() {
         .filter_map(|seed| Some(format!("seed {seed}: {}", History::new(seed).play().err()?)));
     let faults: Vec<_> = faults.collect();
     assert!(faults.is_empty(), "{}", faults.join("\n"));
+}
+
+#[test]
+fn contract_holds_after_maintenance_and_behind_a_parent_that_has_just_died() {
+    for seed in [261, 281] {
+        assert_eq!(History::new(seed).play(), Ok(()), "seed {seed}");
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The incidents of jobs and certificates, on one monitor and on two.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use heartprobe_fleet::Fleet;
 use heartprobe_time::{Moment, calendar::TimeZone};
@@ -13,6 +13,7 @@ use crate::{text::Locale, *};
 struct Jobs {
     fleet: Arc<Fleet>,
     failing: Vec<Finding>,
+    silences: BTreeMap<String, Silence>,
 }
 
 impl FleetView for Jobs {
@@ -47,6 +48,10 @@ impl FleetView for Jobs {
     fn findings(&self) -> Vec<Finding> {
         self.failing.clone()
     }
+
+    fn silences(&self) -> Option<&BTreeMap<String, Silence>> {
+        Some(&self.silences)
+    }
 }
 
 fn tracker() -> Tracker {
@@ -72,6 +77,7 @@ fn step(
         severity: Severity::Critical,
         labels: [].into(),
         targets: Vec::new(),
+        reasons: None,
         is_explained,
         facts: IncidentFacts::default(),
     });
@@ -85,8 +91,19 @@ fn step_with(
     failing: Vec<Finding>,
     peers: &[Arc<Incident>],
 ) -> Vec<Arc<Incident>> {
+    let view = Jobs { fleet: Arc::default(), failing, silences: BTreeMap::new() };
+    step_in(&view, tracker, second, role, peers)
+}
+
+fn step_in(
+    view: &Jobs,
+    tracker: &mut Tracker,
+    second: u64,
+    role: Role,
+    peers: &[Arc<Incident>],
+) -> Vec<Arc<Incident>> {
     tracker.step(&Step {
-        view: &Jobs { fleet: Arc::default(), failing },
+        view,
         settings: &IncidentSettings::default(),
         now: Moment(second * 1_000_000_000),
         time: second * 1_000,
@@ -106,6 +123,30 @@ fn job_has_one_incident_until_it_is_well() {
     assert_eq!((&later.headline, &*later.summary), (&first.headline, "failed"));
     assert!(step(4, None).is_empty());
     assert_ne!(step(5, Some(("hangs", false)))[0].headline.id, first.headline.id);
+}
+
+#[test]
+fn silenced_jobs_hide_no_further_host_and_page_again_when_the_silence_ends() {
+    let mut tracker = tracker();
+    let mut seconds = 0..;
+    let mut run = |failing, silenced: Option<&str>| {
+        let silence = Silence { author: None, reason: String::new(), since: 0, until: None };
+        let silences = silenced.map(|id| (id.to_owned(), silence)).into_iter().collect();
+        let view = Jobs { fleet: Arc::default(), failing: dumps(failing), silences };
+        for second in seconds.by_ref().take(20) {
+            step_in(&view, &mut tracker, second, Role::Alone, &[]);
+        }
+        tracker.open()
+    };
+    let describe = |open: &[Arc<Incident>]| -> Vec<_> {
+        open.iter().map(|one| (one.affected, one.silenced().is_some())).collect()
+    };
+    let id = run(5, None)[0].headline.id.clone();
+    assert_eq!(describe(&run(5, Some(&id))), [(5, true)]);
+    assert_eq!(describe(&run(6, Some(&id))), [(5, true), (1, false)]);
+    let open = run(6, None);
+    assert!(open.iter().all(|one| one.headline.id != id && !one.is_muted()), "{open:?}");
+    assert_eq!(open.last().unwrap().affected, 6);
 }
 
 #[test]
@@ -182,6 +223,7 @@ fn dumps(count: u64) -> Vec<Finding> {
         severity: Severity::Critical,
         labels: [("target".into(), format!("db-{host}")), ("group".into(), "db".into())].into(),
         targets: Vec::new(),
+        reasons: None,
         is_explained: false,
         facts: IncidentFacts::default(),
     };
@@ -278,6 +320,7 @@ fn certificate(severity: Severity, targets: u32) -> Vec<Finding> {
         severity,
         labels: [].into(),
         targets: (0..targets).map(TargetIndex).collect(),
+        reasons: None,
         is_explained: false,
         facts: IncidentFacts::default(),
     }]

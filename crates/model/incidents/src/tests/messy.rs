@@ -244,7 +244,7 @@ fn site_is_listed_with_its_real_times_if_one_host_stays_down() {
     trial.run_until(DAY);
     assert_eq!(
         trial.ended[0].summary,
-        "site=0: 1,000 of 1,000 hosts were down from 00:10 UTC to 00:15 UTC; a separate incident follows for 505"
+        "site=0: 1,000 of 1,000 hosts were down from 00:10 UTC to 00:15 UTC; not over for some: a separate incident follows for 505"
     );
     assert_eq!(
         trial.replay.open()[0].summary,

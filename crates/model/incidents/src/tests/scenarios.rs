@@ -73,7 +73,8 @@ fn members_that_stay_down_get_their_own_incidents_first() {
     let summary = &world.monitors[0].ended[0].summary;
     assert!(
         summary.starts_with("site=0: 1,000 of 1,000 hosts were down from ")
-            && summary.ends_with("; separate incidents follow for rack=7 and 505"),
+            && summary
+                .ends_with("; not over for some: separate incidents follow for rack=7 and 505"),
         "{summary}"
     );
 }

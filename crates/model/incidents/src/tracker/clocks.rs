@@ -104,12 +104,15 @@ impl Clocks {
         self.owed_services(host).any(|owed| **owed == *service)
     }
 
-    /// Returns whether a zombie belongs to the outage of one of its services. The failure of its
-    /// probe or of its agent may be the cause of the others, and so comes first.
-    pub fn is_zombie_of(&self, host: TargetIndex, topic: &Topic) -> bool {
+    /// Returns whether a page for `topic` can count a host with the symptom `own`. The page of a
+    /// service also counts the zombies that lack it, unless their probe or their agent has failed,
+    /// which may be the cause.
+    pub fn is_part_of(&self, host: TargetIndex, own: &Topic, topic: &Topic) -> bool {
+        if *own != Topic::ZOMBIE || topic.kind != IncidentKind::Service {
+            return own == topic;
+        }
         let hides = |name| topic.service.as_deref() != Some(name) && self.owes(host, name);
-        topic.kind == IncidentKind::Service
-            && topic.service.as_ref().is_some_and(|name| self.owes(host, name))
+        topic.service.as_ref().is_some_and(|name| self.owes(host, name))
             && !hides(AGENT)
             && !hides(ServiceFault::PROBE)
     }

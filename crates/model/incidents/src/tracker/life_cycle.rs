@@ -22,4 +22,6 @@ mod readings;
 pub mod remainder;
 pub mod review;
 pub mod sharing;
+pub mod silences;
 mod table;
+pub mod withdrawn;

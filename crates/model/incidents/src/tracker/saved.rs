@@ -50,6 +50,8 @@ struct SavedIncident {
     states: Vec<(u64, Option<String>, State)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     returned: Option<Clock>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    withdrawn: BTreeSet<u64>,
     /// The groups of a page for several, which releases up to 0.10.0 take out of the incident.
     #[serde(default, skip_serializing)]
     groups: BTreeSet<String>,
@@ -65,13 +67,17 @@ impl SavedIncident {
             services: BTreeMap::new(),
             states: Vec::new(),
             returned: None,
+            withdrawn: BTreeSet::new(),
             groups: BTreeSet::new(),
         }
     }
 
     fn new(open: &OpenIncident) -> Self {
-        let mut saved =
-            Self { returned: open.returned, ..Self::of(Incident::clone(&open.incident)) };
+        let mut saved = Self {
+            returned: open.returned,
+            withdrawn: open.withdrawn.clone(),
+            ..Self::of(Incident::clone(&open.incident))
+        };
         let headline = open.headline();
         let mut rows = open.rows.iter().peekable();
         for member in open.members() {
@@ -131,7 +137,11 @@ impl SavedIncident {
             let id = FaultId { subject: Subject::Key(key), check };
             rows.insert(id, Row { state, ..Row::new(key) });
         }
-        OpenIncident { returned: self.returned, ..OpenIncident::restore(self.incident, rows) }
+        OpenIncident {
+            returned: self.returned,
+            withdrawn: self.withdrawn,
+            ..OpenIncident::restore(self.incident, rows)
+        }
     }
 }
 

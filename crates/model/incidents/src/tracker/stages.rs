@@ -23,7 +23,7 @@ use super::{
         ledger::Ledger,
         members,
         paths::Paths,
-        remainder, review,
+        remainder, review, silences, withdrawn,
     },
     values::{Changes, Clock, Decision, Role, Step, Times, Topic, has, sort},
 };
@@ -78,6 +78,12 @@ impl Stages {
         let before = self.ledger.open.len();
         let orphans = self.ledger.hear_peers(step);
         let has_ended = self.ledger.open.len() < before;
+        // A monitor that has just started may yet hear of a silence from the others.
+        if self.ledger.delay.is_some() {
+            for open in &mut self.ledger.open {
+                silences::end_if_removed(step, open, clock);
+            }
+        }
         let known = KnownHosts::new(&self.inventory, &self.clocks);
         let reviewed =
             review::incidents(step, &mut self.ledger, known, &self.due.groups, &readings);
@@ -126,6 +132,7 @@ impl Stages {
         );
         self.findings.step(step, &mut self.ledger);
         self.paths.step(step, &mut self.ledger, &self.clocks);
+        withdrawn::recount(step, &mut self.ledger, KnownHosts::new(&self.inventory, &self.clocks));
         self.ledger.publish(step)
     }
 

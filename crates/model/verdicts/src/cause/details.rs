@@ -29,6 +29,9 @@ pub struct CauseDetails {
     /// Scheme, host and port of the last redirect of a failed probe.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub redirected_to: Option<Box<str>>,
+    /// Which step of a probe has failed, and what it got.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub answer: Option<Box<str>>,
     /// The description of a mass failure or of a maintenance window.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub description: Option<Box<str>>,
@@ -46,6 +49,7 @@ static NO_DETAILS: CauseDetails = CauseDetails {
     sender: None,
     failure: None,
     redirected_to: None,
+    answer: None,
     description: None,
     path: None,
     text: None,

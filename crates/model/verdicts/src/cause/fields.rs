@@ -4,7 +4,7 @@ use std::{net::IpAddr, sync::Arc};
 
 use super::facts::CauseFacts;
 use crate::{
-    connection::{FailedProbe, Failure},
+    connection::{FailedProbe, Failure, FailureDetail},
     rejection::RejectionReason,
 };
 
@@ -162,7 +162,7 @@ impl Field for Sender {
     }
 }
 
-/// How a TCP, TLS or HTTP probe has failed.
+/// How a probe that connects has failed.
 pub(super) struct Probe;
 
 impl Field for Probe {
@@ -173,14 +173,22 @@ impl Field for Probe {
             Failure::Status(status) => facts.number = Some(status.into()),
             failure => facts.details.failure = Some(failure),
         }
-        facts.details.redirected_to = probe.redirected_to.as_deref().map(Box::from);
+        match &probe.detail {
+            Some(FailureDetail::RedirectedTo(server)) => {
+                facts.details.redirected_to = Some(Box::from(&**server));
+            }
+            Some(FailureDetail::Answer(words)) => facts.details.answer = Some(Box::from(&**words)),
+            None => {}
+        }
     }
 
     fn read(facts: &CauseFacts) -> FailedProbe {
         let status = Failure::Status(facts.number.unwrap_or_default() as u16);
+        let server = facts.details.redirected_to.as_deref().map(Arc::from);
+        let words = facts.details.answer.as_deref().map(Arc::from);
         FailedProbe {
             failure: facts.details.failure.unwrap_or(status),
-            redirected_to: facts.details.redirected_to.as_deref().map(Arc::from),
+            detail: server.map(FailureDetail::RedirectedTo).or(words.map(FailureDetail::Answer)),
         }
     }
 
@@ -193,7 +201,7 @@ impl Field for Probe {
     }
 
     fn is_lost(probe: &FailedProbe) -> bool {
-        probe.redirected_to.is_some()
+        probe.detail.is_some()
     }
 }
 

@@ -106,11 +106,14 @@ macro_rules! with_rows {
             sentence: "the host is reachable, but nothing listens on the probed port",
             words: "the host lives, but nothing answers on its port",
         }
-        /// The host lives, but fails its TCP or HTTP probes.
+        /// The host lives, but fails probes that connect.
         Failed(probe: FailedProbe as Probe) {
             code: 28, name: "probe_failed",
             sentence: failed_probe(&probe),
-            words: format!("the host lives; {probe}"),
+            words: match probe.failure {
+                Failure::NoSuchName => probe.to_string(),
+                _ => format!("the host lives; {probe}"),
+            },
         }
         /// This many pings were missed in a row, but beats of the named service arrive.
         PingsBlocked(missed: u32 as Number, service: Arc<str> as BeatingService) {

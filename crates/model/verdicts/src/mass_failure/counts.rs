@@ -8,7 +8,7 @@ use super::{MassFailurePolicy, Reach};
 
 /// Minimum number of hosts that answered before the failure. Among fewer, chance deaths would soon
 /// form a majority.
-const MIN_HOSTS: u32 = 10;
+pub const MIN_HOSTS: u32 = 10;
 
 /// When a host fell silent, in steps of 67 ms, so that a million hosts need only a few entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -32,7 +32,6 @@ fn window(since: SystemTime) -> MaintenanceWindow {
         plan: None,
         list: None,
         author: None,
-        outage: None,
     }
 }
 

@@ -5,7 +5,7 @@ use std::{path, sync::Arc};
 
 use foldhash::{HashMap, HashSet};
 use heartprobe_fleet::{
-    HttpQuery, LabelSet,
+    LabelSet, Query,
     relabel::{Labels, try_relabel},
 };
 use heartprobe_http::redact;
@@ -44,7 +44,7 @@ type Endpoint = (TargetHost, u16);
 struct NamedTarget {
     /// As listed.
     text: Box<str>,
-    query: HttpQuery,
+    query: Query,
 }
 
 /// Makes a listing from one item after the other.
@@ -308,7 +308,7 @@ impl<'a> ListReader<'a> {
                 return Ok(());
             }
         }
-        let Some(query) = &class.http else {
+        let Some(query) = &class.query else {
             return Ok(());
         };
         let endpoint = (tried.host, tried.port);

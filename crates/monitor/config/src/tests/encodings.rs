@@ -45,14 +45,14 @@ fn configuration_lists_and_keys_are_read_in_every_form() {
 }
 
 #[test]
-fn password_loses_only_its_byte_order_mark_and_line_end() {
+fn password_loses_its_byte_order_mark_and_the_space_around_it() {
     let folder = tempfile::tempdir().unwrap();
     let problems = Problems::new(path::Path::new("hp.yml"));
     let node = yaml::parse(b"password", &problems).unwrap();
-    for form in forms("\u{a0}sesame!\n") {
+    for form in forms("\u{a0}sesame! \n") {
         fs::write(folder.path().join("password"), form).unwrap();
         let read = secret::read(&node, &Path::Top, folder.path(), &problems);
-        assert_eq!(read.as_deref(), Some("\u{a0}sesame!"));
+        assert_eq!(read.as_deref(), Some("sesame!"));
     }
 }
 

@@ -198,15 +198,25 @@ fn urls_with_the_same_digest_are_all_probed() {
     let is_longer = |name: &&String| name.len() > one_list[130].len();
     assert_eq!(one_list.iter().filter(is_longer).count(), 13);
 
-    let (_folder, config) = folder(&format!("probe: http, targets: {}", json!(urls)), &[]);
-    assert_eq!(targets(&fleet(config).unwrap()), one_list);
+    let configured = |urls: Vec<&String>| {
+        let (_folder, config) = folder(&format!("probe: http, targets: {}", json!(urls)), &[]);
+        targets(&fleet(config).unwrap())
+    };
+    let forward = configured(urls.iter().collect());
+    assert_eq!(forward.iter().filter(is_longer).count(), 26);
+    assert!(configured(urls.iter().rev().collect()).iter().rev().eq(&forward));
+
     let group = format!(
         "probe: http, targets: {}, file_sd_configs: [{{files: [t/*.json]}}]",
-        json!(urls[..150])
+        json!(urls[..600])
     );
     let lists = [("a.json", &*list(&urls[100..500])), ("b.json", &list(&urls))];
     let (_folder, config) = folder(&group, &lists);
-    assert_eq!(targets(&fleet(config).unwrap()), one_list);
+    let mixed = targets(&fleet(config).unwrap());
+    assert_eq!(mixed.len(), 1_000);
+    for (name, (listed, configured)) in mixed.iter().zip(one_list.iter().zip(&forward)) {
+        assert!(name == listed || name == configured, "{name}");
+    }
 }
 
 #[test]

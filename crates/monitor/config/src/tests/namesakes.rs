@@ -177,7 +177,8 @@ fn url_keeps_its_name_while_it_is_listed() {
         let (_, target) = fleet
             .iter()
             .find(|(_, target)| {
-                *fleet.class_of(target).http.as_ref().unwrap().path == format!("/p?id={id}")
+                *fleet.class_of(target).query.as_ref().unwrap().page().path()
+                    == format!("/p?id={id}")
             })
             .unwrap();
         target.label().to_string()

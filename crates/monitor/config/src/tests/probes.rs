@@ -22,7 +22,7 @@ fn url_has_its_own_scheme_port_and_path() {
     assert!(!format!("{config:?}").contains("sesame"));
     let fleet = config.take_fleet(|_| Some([192, 0, 2, 1].into()));
     let asked = fleet.iter().map(|(_, target)| {
-        let query = fleet.class_of(target).http.as_ref().unwrap();
+        let query = fleet.class_of(target).query.as_ref().unwrap().http().unwrap();
         assert_eq!(query.header("authorization"), Some("Bearer sesame"));
         assert_eq!(target.host_name(), Some("a.example"));
         let port = target.address.unwrap().port();
@@ -49,7 +49,7 @@ fn virtual_hosts_of_one_address_are_several_targets() {
                 {address: 'http://192.0.2.1/', host: blog.test}, {name: wiki, address: 192.0.2.1, host: wiki.test}]";
     let fleet = read(&group(keys)).unwrap().take_fleet(|_| None);
     let asked = fleet.iter().map(|(_, target)| {
-        let query = fleet.class_of(target).http.as_ref().unwrap();
+        let query = fleet.class_of(target).query.as_ref().unwrap().http().unwrap();
         assert_eq!((query.headers.len(), query.header("a")), (2, Some("b")));
         format!("{} {}", target.label(), query.header("host").unwrap())
     });
@@ -62,6 +62,33 @@ fn virtual_hosts_of_one_address_are_several_targets() {
             "wiki wiki.test"
         ]
     );
+}
+
+#[test]
+fn queries_have_the_timeout_of_a_server_and_the_port_of_their_protocol() {
+    for (keys, label, seconds) in [
+        ("probe: dns, dns: {query_name: a}", "a.example:53", 5),
+        ("probe: tcp, port: 25, query_response: [{send: sesame}]", "a.example:25", 5),
+        ("probe: tcp, port: 25, query_response: []", "a.example:25", 1),
+    ] {
+        let config = read(&group(&format!("{keys}, targets: [a.example]"))).unwrap();
+        assert_eq!(config.classes[0].timeout.as_secs(), seconds, "{keys}");
+        assert_eq!(labels(config), [label]);
+    }
+}
+
+#[test]
+fn errors_do_not_repeat_what_a_probe_sends() {
+    for keys in [
+        "probe: tcp, query_response: [{send: AUTH a, sesame}]",
+        "probe: tcp, query_response: [{send: [sesame]}]",
+        "probe: tcp, query_response: [AUTH sesame]",
+        "probe: tcp, query_response: AUTH sesame",
+        "probe: http, http: {body: {key: sesame}}",
+    ] {
+        let error = read(&group(keys)).unwrap_err();
+        assert!(!error.contains("sesame"), "{error}");
+    }
 }
 
 #[test]
@@ -100,12 +127,37 @@ fn mistakes_say_what_to_do() {
         ("probe: tls, targets: ['https://a.example/']", "write only the host"),
         (
             "probe: http, tls_config: {insecure_skip_verify: true}",
-            "tls_config: has no effect without probe: tls; for HTTPS, write it under http",
+            "tls_config: has no effect without probe: tls or a step starttls; for HTTPS, write it under http",
         ),
         ("probe: tcp, port: 22, mtu: 1500", "mtu: needs probe: heartprobe or icmp"),
         (
             "probe: tcp, targets: ['http://a.example/']",
             "write only the host: \"a.example\", or probe: http",
+        ),
+        ("probe: http, http: {method: 'GET /'}", "http.method: invalid method"),
+        ("probe: http, http: {method: head, body_matches: a}", "the answer to HEAD has no body"),
+        ("probe: http, http: {body: a, body_file: b}", "body and body_file are both set"),
+        ("probe: http, http: {body_file: nowhere}", "http.body_file: cannot read"),
+        ("probe: http, http: {body: a, headers: {Content-Length: 2}}", "remove Content-Length"),
+        ("probe: dns, targets: [a.example]", "probe: a DNS probe needs a name to ask for"),
+        ("probe: dns, dns: {query_type: A}", "dns.query_name: missing"),
+        ("probe: dns, dns: {query_name: a, query_type: B}", "dns.query_type: invalid type"),
+        ("probe: dns, dns: {query_name: a, valid_rcodes: [OK]}", "invalid response code"),
+        ("dns: {query_name: a}", "dns: has no effect without probe: dns"),
+        ("query_response: [{expect: a}]", "has no effect without probe: tcp or tls"),
+        ("probe: tcp, query_response: [{expect: a}], targets: [a]", "which probe: tcp needs"),
+        ("probe: tcp, query_response: [{starttls: false}]", "[0]: the step does nothing"),
+        ("probe: tcp, query_response: [{expect: a, expect_bytes: b}]", "are both set"),
+        ("probe: tcp, query_response: [{send: !!binary '?'}]", "!!binary needs Base64"),
+        ("probe: tcp, query_response: [{starttls: on}, {starttls: on}]", "remove one starttls"),
+        ("probe: tcp, query_response: [{expect: a, send: pa$word}]", "write $$ for a dollar"),
+        ("probe: tcp, query_response: [{expect: (a), send: $2}]", "write $$ for a dollar"),
+        (r"probe: tcp, query_response: [{send: 'PING\r'}]", "only in double quotes"),
+        (r#"probe: tcp, query_response: [{expect: "PONG\r\n"}]"#, "matched without its end"),
+        ("probe: tls, query_response: [{starttls: on}]", "for starttls, write probe: tcp"),
+        (
+            "probe: tcp, query_response: [{expect: a}], tls_config: {server_name: a}",
+            "tls_config: has no effect without",
         ),
         ("http: {path: /}", "http: has no effect without probe: http"),
         ("probe: http, http: {path: healthz}", "http.path: a path begins with a slash"),
@@ -161,6 +213,6 @@ fn only_connections_may_take_a_minute() {
     }
     for probe in ["heartprobe", "stamp"] {
         let error = says(&with(probe));
-        assert!(error.contains("timeout 1m needs probe: tcp, tls or http"), "{error}");
+        assert!(error.contains("timeout 1m needs probe: tcp, tls, http or dns"), "{error}");
     }
 }

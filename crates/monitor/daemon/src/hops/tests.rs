@@ -21,6 +21,7 @@ fn at(targets: &[&str]) -> Fleet {
 
 fn neighbour(interface: u32, address: &str, mac: Option<[u8; 6]>) -> NeighbourUpdate {
     NeighbourUpdate::One(Neighbour {
+        answered: None,
         interface: InterfaceIndex(interface),
         address: address.parse().unwrap(),
         mac,
@@ -285,6 +286,7 @@ fn neighbours_in_use_are_checked_at_a_limited_rate() {
 
     // Neighbours that are being checked, unknown or unused are not checked.
     this.update_neighbours(NeighbourUpdate::One(Neighbour {
+        answered: None,
         interface: InterfaceIndex(2),
         address: "198.18.0.1".parse().unwrap(),
         mac: Some(MACS[0]),

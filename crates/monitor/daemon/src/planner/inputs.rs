@@ -11,7 +11,7 @@ use std::{
 use anyhow::Context as _;
 use heartprobe_config::{Config, Listing, TargetSource, add_listed, patch_listed};
 use heartprobe_fleet::{
-    Adopted, Capacity, ChangeCounts, Detail, Fleet, NameHolders, Stage, TargetId, UnreadList, plan,
+    Adopted, Capacity, ChangeCounts, Detail, Fleet, NameHolders, Stage, UnreadList, plan,
 };
 use heartprobe_kernel::Pages;
 use heartprobe_metrics::{ListId, ListProblems};
@@ -72,8 +72,6 @@ pub struct Plan {
     pub list_problems: Option<ListProblems>,
     /// Whether the newest lists were refused, and the earlier ones stay.
     pub has_refused_lists: bool,
-    /// What is wrong with parents, by parent.
-    pub parent_problems: BTreeMap<TargetId, String>,
     /// How the whole fleet changes.
     pub counts: ChangeCounts,
 }
@@ -81,13 +79,11 @@ pub struct Plan {
 impl Plan {
     /// Returns a plan with the same lists as before.
     fn new(stages: Vec<Stage>) -> Self {
-        let last = stages.last().map(|stage| stage.fleet.parent_problems());
         Self {
             stages,
             listed: None,
             list_problems: None,
             has_refused_lists: false,
-            parent_problems: last.unwrap_or_default(),
             counts: ChangeCounts::default(),
         }
     }

@@ -3,10 +3,11 @@
 
 mod earlier;
 mod reader;
+mod settling;
 
 use std::{
     cell::LazyCell,
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io,
     path::Path,
     sync::{
@@ -138,6 +139,7 @@ impl Files {
             known: BTreeMap::new(),
             emptied: None,
             is_complete: false,
+            renamed: BTreeSet::new(),
         };
         self.listings.send_if_modified(|listings| {
             listings.insert(id, SourceState::default());

@@ -117,8 +117,8 @@ impl SavedLists {
 
     /// Removes the saved lists of a source, except `lists`. A file that is deleted and later recreated must not bring back its
     /// old targets.
-    pub fn keep(&self, source: &TargetSource, lists: &[PathBuf]) {
-        let kept = lists.iter().map(|list| list_name(source, list));
+    pub fn keep<'a>(&self, source: &TargetSource, lists: impl Iterator<Item = &'a PathBuf>) {
+        let kept = lists.map(|list| list_name(source, list));
         let kept = Some(kept.chain([emptied_name(source)]).collect());
         let mut changes = self.changes.lock();
         if let Some(known) = changes.sources.get_mut(&source_name(source))

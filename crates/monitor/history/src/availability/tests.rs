@@ -94,7 +94,6 @@ impl Truth {
             ended: false,
             plan: None,
             author: None,
-            outage: None,
             list: self.is_until_up.then(|| {
                 let id = TargetId { group: "web".into(), target: number.to_string().into() };
                 Box::new(HostList {

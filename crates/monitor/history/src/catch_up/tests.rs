@@ -310,7 +310,6 @@ fn run(monitors: &mut [Monitor; 2], seconds: Range<u64>, away: &Range<u64>) {
             plan: None,
             list: None,
             author: None,
-            outage: None,
         };
         let windows: Arc<[_]> =
             (70..90).contains(&second).then(|| Arc::new(window)).into_iter().collect();

@@ -14,9 +14,8 @@ use std::{
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use heartprobe_cluster::{
     Membership,
-    topic::{Announcer, Topic, TopicMessage, carry},
+    topic::{Announcer, Topic, TopicMessage, encode_fields},
 };
-use heartprobe_live::maintenance::Maintenance;
 use heartprobe_os::clock;
 use heartprobe_time::Moment;
 use serde::{Deserialize, Serialize};
@@ -180,7 +179,7 @@ impl Topic for HistoryTopic {
         let Some(peers) = self.peers().filter(|_| heard.clock_offset == 0) else {
             return Ok(false);
         };
-        match heard.carried::<Carried>().and_then(|carried| carried.message()) {
+        match heard.fields::<Carried>().and_then(|carried| carried.message()) {
             Some(Message::Hello) => {
                 let until = clock::monotonic() + HELLO_VALID.as_nanos() as u64;
                 peers.all[heard.from].answers_until.store(until.0, Relaxed);
@@ -205,13 +204,13 @@ struct Mail<'a> {
 }
 
 impl Announcer for Mail<'_> {
-    fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+    fn news(&mut self) -> Vec<Vec<u8>> {
         let mut news = self.peer.map_or_default(|peer| std::mem::take(&mut *lock(&peer.outbox)));
         if Instant::now() >= self.next_hello {
             self.next_hello = Instant::now() + HELLO_INTERVAL;
             news.push_back(Carried::new(&Message::Hello));
         }
-        news.iter().map(|carried| carry(maintenance, carried)).collect()
+        news.iter().map(encode_fields).collect()
     }
 
     fn changed(&mut self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {

@@ -1,8 +1,8 @@
 //! Repairs a file of events that does not end with a whole record.
 //!
-//! The time after the last intact record becomes a gap, because recoveries may be lost too. Records
-//! are synced within two seconds, so a crash or a power cut can spoil only the latest ones. A longer
-//! loss is damage, and stays in the file as a broken record, so that reports name it.
+//! The time after the last intact record becomes a gap, because recoveries may be lost too. An
+//! unfinished last record is cut off. Any other loss is damage, and stays in the file as a broken
+//! record, so that reports name it.
 
 use std::{
     fs::{self, File},
@@ -13,7 +13,7 @@ use std::{
 
 use heartprobe_storage::damage::Damage;
 
-use crate::record::{Record, visit};
+use crate::record::{Record, finished_length, visit};
 
 /// The longest time that a crash or a power cut can remove from the end of a file, ms.
 const UNSYNCED: u64 = 3_000;
@@ -25,12 +25,13 @@ pub(super) fn repair(mut file: &File, path: &Path, begun: u64, marked: u64) -> i
     if matches!(bytes[..], [.., 1..=u8::MAX, 0]) {
         return Ok(marked);
     }
+    let finished = finished_length(&bytes);
     let (length, latest) = intact_part(&mut bytes);
     let latest = latest.unwrap_or(begun).min(marked);
-    if marked - latest <= UNSYNCED {
+    if length == finished || marked - latest <= UNSYNCED {
         if length < bytes.len() {
             tracing::warn!(
-                "the last seconds of {} were lost in a crash or a power cut, so the history has a gap",
+                "the last records of {} were lost in a crash or a power cut, so the history has a gap",
                 path.display()
             );
         }
@@ -85,6 +86,7 @@ mod tests {
         file.write_all(&bytes).unwrap();
         file.set_modified(UNIX_EPOCH + Duration::from_millis(BEGUN + 9 * step)).unwrap();
 
+        crate::HistoryEnd::read(folder.path()).unwrap();
         let (mut writer, known_until) = HistoryWriter::open(folder.path(), u64::MAX, 0).unwrap();
         let is_reported = heartprobe_storage::faults::lost(folder.path()).is_some();
         writer.write(&record(10)).unwrap();
@@ -104,11 +106,21 @@ mod tests {
     }
 
     #[test]
-    fn longer_loss_is_also_damage() {
+    fn unfinished_record_after_a_quiet_time_is_a_gap() {
         for spoil in SPOILERS {
-            assert_eq!(reopen(60_000, spoil), (420_000, 9, true));
+            assert_eq!(reopen(60_000, spoil), (420_000, 9, false));
         }
-        assert_eq!(reopen(60_000, |bytes, _| bytes.clear()), (0, 1, true));
+        assert_eq!(reopen(60_000, |bytes, _| bytes.clear()), (0, 1, false));
+        assert_eq!(reopen(60_000, |bytes, _| bytes.fill(0)), (0, 1, false));
         assert_eq!(reopen(60_000, |_, _| ()), (540_000, 11, false));
+    }
+
+    #[test]
+    fn long_loss_of_whole_blocks_is_damage() {
+        let lose_blocks = |bytes: &mut Vec<u8>, at| {
+            bytes.truncate(at);
+            bytes.resize(1 << 16, 0);
+        };
+        assert_eq!(reopen(60_000, lose_blocks), (420_000, 9, true));
     }
 }

@@ -16,8 +16,8 @@ use crate::{
     journal::{Journal, SpanKind},
 };
 
-/// How often the fleet is polled for changes. After a write, the task rests `PAUSE` times as long
-/// as the write took.
+/// How often the fleet is polled for changes. After a write for a large fleet, the task rests
+/// `PAUSE` times as long as the write took. A window that begins meanwhile is recorded late.
 const INTERVAL: Duration = Duration::from_millis(250);
 const PAUSE: u32 = 19;
 
@@ -67,7 +67,8 @@ async fn keep(kind: SpanKind, live: &Live, events: &HistoryFolder) {
         if before.as_ref().is_some_and(|before| before.is_same(&present)) {
             continue;
         }
-        let before = before.filter(|_| kind == SpanKind::Members && present.fleet.is_large());
+        let is_large = present.fleet.is_large();
+        let before = before.filter(|_| kind == SpanKind::Members && is_large);
         let folder = folder(&events.path);
         let most = events.most / 2;
         let known = board.membership.load_full();
@@ -91,7 +92,9 @@ async fn keep(kind: SpanKind, live: &Live, events: &HistoryFolder) {
                     board.clock.continue_from(membership.latest(), 0);
                     board.membership.store(Arc::new(membership));
                 }
-                sleep(began.elapsed() * PAUSE).await;
+                if is_large {
+                    sleep(began.elapsed() * PAUSE).await;
+                }
             }
             Err(error) => {
                 status.fail(&error);

@@ -4,19 +4,18 @@
 
 use std::{
     collections::HashMap,
-    fs::{self, File},
+    fs,
     io::{self, BufWriter, Cursor, Read as _, Write as _},
-    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
 };
 
 use flate2::{Compression, read::DeflateDecoder, write::DeflateEncoder};
 use heartprobe_os::files::replace;
-use heartprobe_storage::damage::Damage;
+use heartprobe_storage::{append::append_whole, damage::Damage};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{
-    journal::{CONTENT, Span, encode, read_frames},
+    journal::{CONTENT, Span, cut_unfinished, encode, read_frames},
     record::{frame, unframe},
 };
 
@@ -94,9 +93,9 @@ impl OpenSpans {
 impl SpanChange {
     /// Appends it to the changes of the snapshot in `file`.
     pub fn append(&self, file: &Path) -> io::Result<()> {
-        let mut options = File::options();
-        let options = options.create(true).append(true).mode(0o600);
-        options.open(changes_file(file))?.write_all(&encode(self)?)
+        let changes = changes_file(file);
+        cut_unfinished(&changes)?;
+        append_whole(&changes, &encode(self)?)
     }
 }
 

@@ -80,7 +80,6 @@ fn only_a_window_that_has_just_begun_counts_from_its_start() {
         plan: None,
         list: None,
         author: None,
-        outage: None,
     };
     let windows = [60_100, 1_000, 65_000].map(window).map(Arc::new);
     let listing = Listing {

@@ -2,7 +2,7 @@
 
 use std::{io, sync::Arc};
 
-use heartprobe_incident_types::Incident;
+use heartprobe_incident_types::{Incident, summary_label::shorten};
 
 use super::{monitor::IDENTITY, text::Text};
 use crate::snapshot::Live;
@@ -13,6 +13,11 @@ const SUMMARY: &str = "summary";
 const NOTE: &str = "heartprobe_incident_note";
 const TEXT: &str = "heartprobe_incident_text";
 
+/// An alert of Prometheus cannot be acknowledged, so a silence ends it.
+const fn is_alerting(incident: &Incident) -> bool {
+    incident.headline.ended.is_none() && !incident.is_muted()
+}
+
 pub(super) fn write(
     text: &mut Text<'_>,
     incidents: &[Arc<Incident>],
@@ -21,12 +26,13 @@ pub(super) fn write(
     text.family(
         NAME,
         "gauge",
-        "Hosts in an incident: at least 1 while it is open, 0 for a while after its end.",
+        "Hosts in an incident: at least 1 while it is open, 0 once it is silenced and for a while after its end.",
     );
     for incident in incidents {
         let headline = &incident.headline;
         let scope = headline.scope_text();
         let total = headline.total.to_string();
+        let cause = shorten(&headline.cause);
         let own = [
             ("kind", headline.kind.name()),
             ("scope", &scope),
@@ -34,7 +40,7 @@ pub(super) fn write(
             ("id", &headline.id),
             ("total", &total),
             ("since", &headline.since_text),
-            ("cause", &headline.cause),
+            ("cause", &cause),
             ("url", &headline.url),
         ];
         // An incident without it keeps its labels, even a configured one of this name.
@@ -56,7 +62,7 @@ pub(super) fn write(
         let wave = (headline.wave > 0).then(|| (WAVE.into(), headline.wave.to_string().into()));
         let summary = has_summary.then(|| (SUMMARY.into(), headline.summary.as_str().into()));
         text.labels(&shared.chain(wave).chain(summary).collect::<Vec<_>>());
-        text.number(if headline.ended.is_some() { 0 } else { incident.affected.max(1) });
+        text.number(if is_alerting(incident) { incident.affected.max(1) } else { 0 });
         text.end()?;
     }
     text.family(
@@ -65,8 +71,8 @@ pub(super) fn write(
         "What has happened in an open incident since it opened, in the label note. Always 1.",
     );
     for incident in incidents {
-        if incident.headline.ended.is_none() && !incident.note.is_empty() {
-            let labels = [("id", &*incident.headline.id), ("note", &*incident.note)];
+        if is_alerting(incident) && !incident.note.is_empty() {
+            let labels = [("id", &*incident.headline.id), ("note", &*shorten(&incident.note))];
             text.sample(NOTE, labels, 1)?;
         }
     }
@@ -76,9 +82,9 @@ pub(super) fn write(
         "Hosts that an open incident affects now, with its sentence in the label text.",
     );
     // By the value, the rules prefer the monitor of a cluster that sees the worst.
-    for incident in incidents.iter().filter(|incident| incident.headline.ended.is_none()) {
+    for incident in incidents.iter().filter(|incident| is_alerting(incident)) {
         let sentence = live.alert_text(incident);
-        let labels = [("id", &*incident.headline.id), ("text", &*sentence)];
+        let labels = [("id", &*incident.headline.id), ("text", &*shorten(&sentence))];
         text.sample(TEXT, labels, incident.affected.into())?;
     }
     Ok(())
@@ -94,8 +100,8 @@ pub(super) fn write_reported(
 ) -> io::Result<()> {
     let name = "heartprobe_incident_reported_timestamp_seconds";
     text.family(name, "gauge", "The current time, for each open incident.");
-    let headlines = incidents.iter().map(|incident| &incident.headline);
-    for headline in headlines.filter(|headline| headline.ended.is_none()) {
+    let alerting = incidents.iter().filter(|incident| is_alerting(incident));
+    for headline in alerting.map(|incident| &incident.headline) {
         let is_latency = headline.facts.slower_than_usual;
         let labels = [
             ("id", &*headline.id),

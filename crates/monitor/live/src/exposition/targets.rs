@@ -29,7 +29,7 @@ pub(super) fn write(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<
     text.sample(name, [], abridged as u64)?;
     let fleet = &snapshot.fleet;
     let has_certificates =
-        fleet.detail != Detail::Groups && fleet.classes.iter().any(|class| class.http.is_some());
+        fleet.detail != Detail::Groups && fleet.classes.iter().any(|class| class.query.is_some());
     write_family(text, snapshot, &CERTIFICATE, (!has_certificates).then_some(&[]))
 }
 

@@ -38,6 +38,18 @@ fn incident_has_one_series_with_the_labels_of_its_scope() {
 }
 
 #[test]
+fn sentences_fit_a_limit_of_200_bytes_on_label_values() {
+    let sample = sample();
+    let mut open = incident("open");
+    open.summary = "ü".repeat(300);
+    open.note = "ü".repeat(300);
+    open.headline.cause = "ü".repeat(300);
+    sample.live.incidents.publish(vec![open.into()], Vec::new());
+    let scrape = text(&sample);
+    assert_eq!(scrape.matches(&format!("=\"{}…\"", "ü".repeat(98))).count(), 3);
+}
+
+#[test]
 fn summary_displaces_a_configured_label_only_in_incidents_that_have_it() {
     let sample = sample();
     let [mut stored, mut new] = ["stored", "new"].map(incident);

@@ -58,6 +58,9 @@ fn rotate(folder: &Path, max_bytes: u64) -> io::Result<()> {
     files.range(last + 1..).try_for_each(|(_, file)| fs::remove_file(file))
 }
 
+/// More zeros than this at the end of a line are damage, bytes.
+const MAX_UNWRITTEN: usize = 8 << 10;
+
 /// Appends incidents, and drops the oldest ones beyond about `max_bytes`.
 ///
 /// # Errors
@@ -161,15 +164,18 @@ fn visit(
         let mut offset = text.len() + 1;
         for line in text.rsplit(|&byte| byte == b'\n') {
             offset -= line.len() + 1;
-            if line.is_empty() {
-                continue;
-            }
+            // A power cut can leave zeros in place of the last bytes.
+            let zeros =
+                line.iter().rev().take(MAX_UNWRITTEN).take_while(|&&byte| byte == 0).count();
+            let line = &line[..line.len() - zeros];
             let line = match serde_json::from_slice::<Incident>(line) {
                 Ok(mut incident) => {
                     incident.headline.upgrade();
                     latest = latest.max(incident.headline.ended);
                     Ok(incident)
                 }
+                // It is empty, or was the last record at a power cut.
+                Err(error) if error.is_eof() => continue,
                 Err(_) => Err(&*damage.get_or_insert_with(|| {
                     Damage::found_at(file.clone(), "ended incidents", offset)
                 })),
@@ -243,10 +249,21 @@ mod tests {
     }
 
     #[test]
+    fn unfinished_record_is_no_damage() {
+        let folder = tempfile::tempdir().unwrap();
+        for (day, tail) in (1..).zip([&b"\0\0"[..], b"\n{\"head", b"\n{\"head\0\0"]) {
+            append(folder.path(), &[ended_on(day).into()], 0).unwrap();
+            append_durably(&path(folder.path(), 0), tail).unwrap();
+        }
+        assert_eq!(ids(folder.path()), ["3", "2", "1"]);
+        assert_eq!(damage_in(folder.path(), &(0..9 * DAY)).unwrap(), []);
+    }
+
+    #[test]
     fn damage_does_not_affect_much_earlier_periods() {
         let folder = tempfile::tempdir().unwrap();
         append(folder.path(), &[ended_on(100).into()], 0).unwrap();
-        append_durably(&path(folder.path(), 0), b"\n\0\0\0").unwrap();
+        append_durably(&path(folder.path(), 0), b"\njunk").unwrap();
         let damaged = |day| damage_in(folder.path(), &(0..day * DAY)).unwrap().len();
         assert_eq!([60, 90].map(damaged), [0, 1]);
     }

@@ -4,17 +4,18 @@ mod compat;
 
 use std::{
     collections::BTreeMap,
+    fmt,
     time::{Duration, UNIX_EPOCH},
 };
 
 use heartprobe_incident_types::{
     Evidence, Incident, IncidentFacts, IncidentKind, MeshScope, Pattern, Reference, Rule, Severity,
-    Timing, WrittenTime,
+    Silence, Timing, WrittenTime,
 };
 use heartprobe_verdicts::check_failure::FailedCheck;
 use serde::{Deserialize, Serialize};
 
-use crate::action_reports::TriedActions;
+use crate::{action_reports::TriedActions, delivery::Notifications};
 
 /// An incident.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,7 +38,7 @@ pub struct IncidentReport {
     pub peak: u32,
     /// How many hosts its scope has.
     pub total: u32,
-    /// How many hosts went into maintenance or were removed, and so have not recovered.
+    /// How many hosts went into maintenance or were removed, and have not worked since.
     #[serde(default)]
     pub withdrawn: u32,
     /// Distinguishes incidents of one kind and scope that are open together. The first has 0.
@@ -109,6 +110,51 @@ pub struct IncidentReport {
     /// What rules and agents have tried for its hosts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tried: Option<TriedActions>,
+    /// When it opened, and whom it has notified. Only the API has this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notified: Option<Notifications>,
+    /// Who has silenced it, unless somebody has ended that silence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub silenced: Option<SilenceReport>,
+}
+
+/// The silence of an incident.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SilenceReport {
+    /// Who has added it.
+    pub author: Option<String>,
+    /// Why, for people.
+    pub reason: String,
+    /// When it was added.
+    pub since: String,
+    /// When somebody ended it before the recovery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<String>,
+}
+
+impl From<&Silence> for SilenceReport {
+    fn from(silence: &Silence) -> Self {
+        Self {
+            author: silence.author.clone(),
+            reason: silence.reason.clone(),
+            since: rfc3339(silence.since),
+            until: silence.until.map(rfc3339),
+        }
+    }
+}
+
+/// Shows `silenced by ann: no power`.
+impl fmt::Display for SilenceReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("silenced")?;
+        if let Some(author) = &self.author {
+            write!(f, " by {author}")?;
+        }
+        if !self.reason.is_empty() {
+            write!(f, ": {}", self.reason)?;
+        }
+        Ok(())
+    }
 }
 
 impl IncidentReport {
@@ -174,7 +220,7 @@ impl From<&Incident> for IncidentReport {
             withdrawn: incident.withdrawn,
             wave: headline.wave,
             relapses: incident.relapses(),
-            continued: !incident.successors.is_empty() && incident.eased.is_none(),
+            continued: incident.is_continued(),
             rule: headline.rule.name().to_owned(),
             reason: match headline.rule {
                 Rule::Unknown => String::new(),
@@ -205,6 +251,8 @@ impl From<&Incident> for IncidentReport {
             follows: incident.follows.clone(),
             successors: incident.successors.clone(),
             tried: None,
+            notified: None,
+            silenced: incident.silenced().map(Into::into),
             mesh: path.map(|scope| match scope {
                 MeshScope::Zones(zones) => zones.each_ref().map(|zone| {
                     if zone.is_empty() { String::new() } else { MeshScope::zone_text(zone) }

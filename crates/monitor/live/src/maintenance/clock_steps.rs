@@ -9,6 +9,7 @@ use std::{
 };
 
 use heartprobe_os::clock;
+use heartprobe_time::unix_millis;
 
 use super::{LAST_SECOND, Maintenance, MaintenanceWindow};
 
@@ -66,8 +67,7 @@ impl Maintenance {
 }
 
 fn millis(time: SystemTime) -> i64 {
-    let since_epoch = time.duration_since(UNIX_EPOCH);
-    since_epoch.unwrap_or_default().as_millis() as i64
+    unix_millis(time).cast_signed()
 }
 
 fn moved(time: SystemTime, step: i64) -> SystemTime {

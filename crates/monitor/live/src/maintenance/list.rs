@@ -58,7 +58,6 @@ impl HostList {
             plan: None,
             list: Some(Box::new(self.with_keys(keys.to_vec()))),
             author: None,
-            outage: None,
         };
         parts.map(window).collect()
     }

@@ -1,4 +1,4 @@
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use heartprobe_fleet::{Class, Group, LabelSets, Name, Target};
 use heartprobe_time::calendar::{Recurrence, TimeZone};
@@ -58,7 +58,6 @@ fn window(id: &str, hosts: &str, ends_in: Duration) -> MaintenanceWindow {
             plan: None,
             list: None,
             author: None,
-            outage: None,
         },
         hosts @ Hosts::Selector(_) => {
             MaintenanceWindow::planned(id, hosts.plan(None).unwrap(), reason, since, Some(until))

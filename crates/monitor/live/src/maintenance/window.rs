@@ -7,10 +7,10 @@ use std::{
 };
 
 use heartprobe_fleet::{TargetSearch, TargetSet, matchers::LabelMatchers};
-use heartprobe_time::{calendar, calendar::Recurrence};
+use heartprobe_time::{calendar, calendar::Recurrence, unix_millis};
 use serde::{Deserialize, Serialize};
 
-use super::{HostList, SilencedOutage};
+use super::HostList;
 
 /// The last second that RFC 3339 can express: the end of a window that recurs for ever.
 pub const LAST_SECOND: u64 = 253_402_300_799;
@@ -51,9 +51,6 @@ pub struct MaintenanceWindow {
     /// Who added it, for people. Releases up to 0.10.0 did not record this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub author: Option<String>,
-    /// Set if it silences an incident until that recovers. The parts of a list have the same value.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub outage: Option<Box<SilencedOutage>>,
 }
 
 /// The selector and schedule of a window that plain labels and an immediate start cannot express.
@@ -139,7 +136,6 @@ impl MaintenanceWindow {
             plan: Some(plan.into()),
             list: None,
             author: None,
-            outage: None,
         }
     }
 
@@ -200,10 +196,10 @@ impl MaintenanceWindow {
         let Some(Repeat { cron, duration }) = self.repeat() else {
             return (now < self.until).then(|| self.clone());
         };
-        let after = millis(now)
+        let after = unix_millis(now)
             .saturating_sub(duration.as_millis() as u64)
-            .max(millis(self.since).saturating_sub(1))
-            .max(millis(skipped));
+            .max(unix_millis(self.since).saturating_sub(1))
+            .max(unix_millis(skipped));
         let begins = cron.after(after)?;
         let since = UNIX_EPOCH + Duration::from_millis(begins);
         let until = (since + *duration).min(self.until);
@@ -213,7 +209,7 @@ impl MaintenanceWindow {
     /// Returns an occurrence of a recurring window.
     fn one_time(&self, since: SystemTime, until: SystemTime) -> Self {
         let mut one = Self {
-            id: format!("{}@{}", self.series(), millis(since) / 1_000),
+            id: format!("{}@{}", self.series(), unix_millis(since) / 1_000),
             since,
             until,
             ..self.clone()
@@ -228,7 +224,7 @@ impl MaintenanceWindow {
     /// overlap. An entry for each occurrence could exceed the limit of windows.
     pub fn end_of_overlapping(&self, now: SystemTime) -> Option<Self> {
         let Repeat { cron, duration } = self.repeat()?;
-        (cron.after(millis(self.since))? <= millis(now))
+        (cron.after(unix_millis(self.since))? <= unix_millis(now))
             .then(|| Self { ended: true, ..self.one_time(now, now + *duration) })
     }
 
@@ -268,6 +264,7 @@ impl MaintenanceWindow {
     pub fn is_called(&self, name: &str) -> bool {
         if let Some(hosts) = self.hosts() {
             return hosts == name
+                || self.incident() == Some(name)
                 || hosts
                     .split_once('/')
                     .is_some_and(|(_, target)| target == name && !hosts.contains('='));
@@ -277,11 +274,6 @@ impl MaintenanceWindow {
             name == target || group.is_some_and(|group| name == format!("{group}/{target}"))
         })
     }
-}
-
-fn millis(time: SystemTime) -> u64 {
-    let since_epoch = time.duration_since(UNIX_EPOCH);
-    since_epoch.unwrap_or_default().as_millis() as u64
 }
 
 /// Shows its targets as [`Hosts::parse`](super::Hosts::parse) reads them.

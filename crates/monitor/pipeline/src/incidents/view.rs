@@ -13,7 +13,7 @@ use heartprobe_cluster::{faults::UNWATCHED_AFTER, outages::OutageBoard};
 use heartprobe_fleet::{Class, Fleet};
 use heartprobe_incidents::{
     CrashLoop, Domains, Edge, Finding, FlapOutages, FleetView, HostCondition, IncidentKind,
-    Measurement, MeshFindings, ServiceFault, ServiceState, SharedMembers, Symptom, Timing,
+    Measurement, MeshFindings, ServiceFault, ServiceState, SharedMembers, Silence, Symptom, Timing,
 };
 use heartprobe_live::{
     maintenance::{MaintenanceWindows, window_of_host},
@@ -33,6 +33,7 @@ use super::{
     changes::{ChangeFinder, with_ailing_services},
     gray::{self, GrayFailures},
     obstacles::Obstacles,
+    silences,
 };
 use crate::unwatched::Unwatched;
 
@@ -54,6 +55,7 @@ pub struct LiveView<'a> {
     outages: Arc<OutageBoard>,
     obstacles: Arc<Obstacles>,
     windows: MaintenanceWindows,
+    silences: Option<BTreeMap<String, Silence>>,
     parent_windows: ParentWindows,
     flapping: HashSet<TargetIndex>,
     disputed: HashSet<TargetIndex>,
@@ -90,6 +92,7 @@ impl<'a> LiveView<'a> {
             outages: live.extensions.board(),
             obstacles: live.extensions.board(),
             windows: live.maintenance.current(),
+            silences: silences::read(live),
             parent_windows: ParentWindows::of(&overview),
             overview,
             live,
@@ -437,6 +440,18 @@ impl FleetView for LiveView<'_> {
                 matches!(fault.state, ServiceState::Dead | ServiceState::KnownDead)
                     && services.contains(&&*fault.name)
             })
+    }
+
+    fn works(&self, host: TargetIndex, services: &[&str]) -> bool {
+        let all = self.overview.fleet.services_of(host);
+        let mut named = all.filter(|(_, service)| services.contains(&&*service.name));
+        self.overview.answers(host)
+            && named.all(|(index, _)| self.overview.service_verdict(index).state().is_up())
+            && !(services.contains(&ServiceFault::PROBE) && self.probe_fails(host))
+    }
+
+    fn silences(&self) -> Option<&BTreeMap<String, Silence>> {
+        self.silences.as_ref()
     }
 
     fn obstacle(&self, host: TargetIndex) -> Option<CauseFacts> {

@@ -25,7 +25,7 @@ impl Publisher {
         let is_first = old.groups.is_empty();
         if is_first {
             self.last_run.begin_grace(now);
-            self.suspects.restore(&self.live);
+            self.suspects.restore(&self.live, fleet);
         }
         for &number in &changed {
             self.notes.forget(&self.live, number);

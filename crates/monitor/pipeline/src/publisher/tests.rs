@@ -401,7 +401,6 @@ fn maintenance(ended: bool) -> MaintenanceWindow {
         plan: None,
         list: None,
         author: None,
-        outage: None,
     }
 }
 

@@ -11,7 +11,7 @@ mod writer;
 
 use std::{collections::HashMap, fmt::Write as _, io, iter, path::Path, sync::Arc};
 
-use heartprobe_fleet::{Fleet, Service, TargetId};
+use heartprobe_fleet::{Fleet, TargetId};
 use heartprobe_live::{exposition::Exporter, snapshot::Live};
 use heartprobe_metrics::{GroupTotals, MonitorMetrics, SeriesId, SeriesTotal};
 use heartprobe_os::clock;
@@ -24,19 +24,16 @@ use heartprobe_rows::{
 };
 use heartprobe_storage::file::{ReadError, SavedFile};
 use heartprobe_time::Moment;
-use heartprobe_verdicts::{
-    cause::Cause,
-    session::{CarriedSilence, PlannedRestart},
-};
+use heartprobe_verdicts::session::{CarriedSilence, PlannedRestart};
 use probe_common::{
     beat::BeatFates,
-    index::{ServiceIndex, TargetIndex},
+    index::TargetIndex,
     maps::{Fates, Histogram, RTT_BOUNDS_NS},
 };
 use serde::{Deserialize, Serialize};
 
 pub use self::sessions::SessionSaver;
-use super::{SavedState, added::AddedTargets, by_this_clock, recoveries::Recoveries};
+use super::{SavedState, added::AddedTargets, by_this_clock, latest::Latest};
 use crate::compat::SCHEDULED_PINGS;
 
 pub(super) const FILE: SavedFile = SavedFile {
@@ -238,7 +235,7 @@ impl SavedCounters {
         live: &Live,
         fleet: &Fleet,
         has_verdicts: bool,
-        recoveries: &Recoveries,
+        latest: &Latest,
         is_wanted: &dyn Fn(TargetIndex) -> bool,
     ) -> Vec<bool> {
         let mut targets = TargetFinder { fleet, next: TargetIndex(0), label: String::new() };
@@ -269,11 +266,16 @@ impl SavedCounters {
                 Record::TargetRtt(buckets, sum_ns) => {
                     live.observed.rtt_histograms.set(target, &from_sparse(&buckets, sum_ns));
                 }
-                Record::Service(name, session) => {
+                Record::Service(name, mut session) => {
                     let mut services = fleet.services_of(target);
                     if let Some((index, service)) = services.find(|(_, known)| *known.name == *name)
                     {
-                        restore_session(live, index, service, session);
+                        let failed = &mut session.memory.details.failed;
+                        let is_marked = *failed != 0 && *failed == session.seq;
+                        let has_failed = latest.has_failed(live, fleet, index, is_marked);
+                        *failed = if has_failed { session.seq } else { 0 };
+                        let rows = live.observed.table.rows();
+                        live.observed.sessions.restore(rows, index, service.identity, &session);
                     }
                 }
                 Record::Scheduled(pings, missed) => {
@@ -282,7 +284,7 @@ impl SavedCounters {
                 Record::Silence(name, silence) => {
                     if let Some((index, _)) =
                         fleet.services_of(target).find(|(_, known)| *known.name == *name)
-                        && !recoveries.have_ended(live, fleet, index, silence)
+                        && !latest.has_silence_ended(live, fleet, index, silence)
                     {
                         live.observed.sessions.set_silence(
                             index,
@@ -400,16 +402,6 @@ impl TargetFinder<'_> {
         self.next = TargetIndex(found.0 + 1);
         Some(found)
     }
-}
-
-/// Restores the session of a service.
-fn restore_session(live: &Live, index: ServiceIndex, service: &Service, mut session: SavedSession) {
-    // The saved verdict is newer than the saved session, so it decides whether the service has failed.
-    let cause = live.published.service_verdicts.get(index).bare_cause();
-    let has_failed = matches!(cause, Cause::FailureReported(_));
-    session.memory.details.failed = if has_failed { session.seq } else { 0 };
-    let rows = live.observed.table.rows();
-    live.observed.sessions.restore(rows, index, service.identity, &session);
 }
 
 /// Returns the histogram of a [`Record::TargetRtt`].

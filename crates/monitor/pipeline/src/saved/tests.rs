@@ -22,7 +22,7 @@ use heartprobe_rows::{
     targets::TargetCounts,
 };
 use heartprobe_verdicts::{
-    cause::{Cause, CauseFacts},
+    cause::Cause,
     session::{SessionDetails, SessionPolicy},
     verdict::State,
 };
@@ -126,6 +126,28 @@ impl Run {
     }
 }
 
+/// Writes a history of the near future. Each change is of a target, or else of its service.
+fn write_events(folder: &Path, changes: &[(&str, bool, State, Cause)]) {
+    let mut bytes = Vec::new();
+    for (id, (target, is_service, to, cause)) in (1..).zip(changes) {
+        let event = PastEvent {
+            id,
+            time: clock::unix_millis() + id,
+            group: "a".into(),
+            target: (*target).into(),
+            service: is_service.then(|| (*target).into()),
+            from: None,
+            to: Some(*to),
+            cause: cause.words().into(),
+            facts: cause.facts(),
+        };
+        bytes.extend(Record::Event(event).encode().unwrap());
+    }
+    let history = folder.join(history::FOLDER);
+    fs::create_dir(&history).unwrap();
+    fs::write(history.join("1.events"), bytes).unwrap();
+}
+
 #[tokio::test]
 async fn verdicts_survive_a_restart() {
     let folder = tempfile::tempdir().unwrap();
@@ -182,38 +204,68 @@ async fn changes_are_known_even_if_the_monitor_was_killed_before_it_saved() {
         let service = ServiceIndex(target);
         before.live().published.service_verdicts.set(service, dead);
     }
+    before.beat(3, 7, clock::monotonic());
     before.save(folder.path());
-    let event = |id: u64, target: &str, service: Option<&str>, to| {
-        let event = PastEvent {
-            id,
-            time: clock::unix_millis() + id,
-            group: "a".into(),
-            target: target.into(),
-            service: service.map(Into::into),
-            from: None,
-            to: Some(to),
-            cause: "".into(),
-            facts: CauseFacts::default(),
-        };
-        Record::Event(event).encode().unwrap()
-    };
-    let events = [
-        event(1, "recovered", None, State::Up),
-        event(3, "dead", Some("dead"), State::Up),
-        event(4, "critical", None, State::Critical),
-        event(5, "late", Some("late"), State::Dead),
-    ];
-    let history = folder.path().join(history::FOLDER);
-    fs::create_dir(&history).unwrap();
-    fs::write(history.join("1.events"), events.concat()).unwrap();
+    let failure = Cause::FailureReported("late".into());
+    write_events(
+        folder.path(),
+        &[
+            ("recovered", false, State::Up, Cause::Answers),
+            ("dead", true, State::Up, Cause::Beats),
+            ("critical", false, State::Critical, Cause::Missed(2)),
+            ("late", true, State::Dead, failure.clone()),
+            ("late", false, State::Zombie, failure),
+        ],
+    );
 
     let after = Run::after(folder.path(), &fleet).await;
     let live = after.live();
-    let hosts = [0, 1, 2].map(|target| live.published.verdicts.get(TargetIndex(target)).state());
-    assert_eq!(hosts, [State::Pending, State::Pending, State::Dead]);
+    let hosts = [0, 1, 2, 3].map(|target| live.published.verdicts.get(TargetIndex(target)).state());
+    assert_eq!(hosts, [State::Pending, State::Critical, State::Dead, State::Zombie]);
     let services = [0, 1, 2, 3]
         .map(|service| live.published.service_verdicts.get(ServiceIndex(service)).state());
     assert_eq!(services, [State::Dead, State::Dead, State::Pending, State::Dead]);
+    let failed = live.observed.sessions.details(ServiceIndex(3)).failed;
+    assert_eq!(failed, 7, "its last good beat must not revive it");
+}
+
+#[tokio::test]
+async fn failure_that_no_verdict_shows_survives_unless_the_service_has_recovered() {
+    let folder = tempfile::tempdir().unwrap();
+    let fleet = fleet(&["cut-off", "recovered"]);
+    let before = Run::new(&fleet);
+    for service in 0..2 {
+        before.beat(service, 7, clock::monotonic());
+        let details = SessionDetails { failed: 7, ..SessionDetails::default() };
+        before.live().observed.sessions.remember(ServiceIndex(service), 9, &details.into());
+    }
+    before.save(folder.path());
+    write_events(folder.path(), &[("cut-off", true, State::Unknown, Cause::BeatsUnheard)]);
+    let after = Run::after(folder.path(), &fleet).await;
+    let sessions = &after.live().observed.sessions;
+    assert_eq!([0, 1].map(|service| sessions.details(ServiceIndex(service)).failed), [7, 0]);
+}
+
+#[tokio::test]
+async fn slow_host_does_not_pass_for_a_distant_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let fleet = fleet(&["near", "far", "new"]);
+    let class = &fleet.classes[0];
+    let before = Run::new(&fleet);
+    let slow = Verdict::new(State::Overloaded, &Cause::Late(900), clock::monotonic());
+    for (host, millis) in [(TargetIndex(0), 1), (TargetIndex(1), 200)] {
+        before.live().observed.distances.note(host, class, millis * 1_000_000);
+        before.live().published.verdicts.set(host, slow);
+    }
+    before.save(folder.path());
+    write_events(folder.path(), &[("new", false, State::Overloaded, Cause::Late(900))]);
+    let after = Run::after(folder.path(), &fleet).await;
+    let distances = &after.live().observed.distances;
+    let limits = [0, 1, 2].map(TargetIndex).map(|host| {
+        distances.note(host, class, 900_000_000);
+        distances.late_after(host, class).as_micros().div_ceil(1_000)
+    });
+    assert_eq!(limits, [250, 400, 600]);
 }
 
 #[tokio::test]

@@ -2,18 +2,11 @@
 //! ending and firing again.
 
 mod names;
+pub mod removed;
 
-use std::{
-    collections::{HashMap, HashSet},
-    io,
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::HashMap, io, path::Path, sync::Arc, time::Duration};
 
 use heartprobe_fleet::{Fleet, ServiceId, TargetId};
-use heartprobe_history as history;
-use heartprobe_history::PastEvent;
 use heartprobe_live::{
     events::Subject,
     exposition::Exporter,
@@ -23,11 +16,7 @@ use heartprobe_live::{
 };
 use heartprobe_os::clock;
 use heartprobe_rows::{Observed, marks::union};
-use heartprobe_storage::{
-    disk,
-    file::{ReadError, SavedFile},
-};
-use heartprobe_time::Moment;
+use heartprobe_storage::file::{ReadError, SavedFile};
 use heartprobe_verdicts::{cause::Cause, verdict::State};
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize, Serializer};
@@ -54,7 +43,7 @@ pub struct SavedVerdicts<T = Vec<SavedTarget>> {
     /// When they were saved, ns since the Unix epoch.
     pub(super) time: u64,
     /// The offset from the monotonic clock to the wall clock, see [`clock::offset`].
-    offset: u64,
+    pub(super) offset: u64,
     targets: T,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     mass_failures: Vec<MassFailure>,
@@ -71,6 +60,63 @@ pub struct SavedTarget {
     services: Vec<(String, Verdict)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     matched: Option<MatchedName>,
+    /// Its shortest round-trip time, ns. Without it, a slow host would pass for a distant one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    distance: Option<u64>,
+}
+
+impl SavedTarget {
+    /// Returns the current verdicts of a target; `None` if nothing is down.
+    fn of(snapshot: &Snapshot<'_>, observed: &Observed, index: TargetIndex) -> Option<Self> {
+        let fleet = &snapshot.fleet;
+        let target = fleet.target(index)?;
+        let services = fleet.services_of(index).filter_map(|(service, known)| {
+            let verdict = snapshot.service_verdict(service);
+            is_down(verdict).then(|| (known.name.to_string(), verdict))
+        });
+        let services: Vec<_> = services.collect();
+        let verdict = snapshot.verdict(index);
+        let answers = verdict.state() != State::Dead;
+        (is_down(verdict) || !services.is_empty()).then(|| Self {
+            id: fleet.id_of(target),
+            matched: MatchedName::of(observed, fleet, index),
+            distance: if answers { observed.distances.shortest(index) } else { None },
+            verdict,
+            services,
+        })
+    }
+
+    /// Gives them to a target that is not probed yet. `moved` converts their times.
+    fn restore(
+        &self,
+        live: &Live,
+        fleet: &Fleet,
+        index: TargetIndex,
+        moved: impl Fn(Verdict) -> Verdict,
+    ) {
+        let Self { verdict, services, matched, distance, .. } = self;
+        if let Some(matched) = matched {
+            matched.restore(&live.observed, fleet, index);
+        }
+        if let Some(target) = fleet.target(index)
+            && let Some(distance) = distance.or_else(|| implied_distance(*verdict))
+        {
+            live.observed.distances.note(index, fleet.class_of(target), distance);
+        }
+        if is_down(*verdict) {
+            live.published.verdicts.set(index, moved(*verdict));
+        }
+        for (service, known) in fleet.services_of(index) {
+            let verdict = services.iter().find(|(name, _)| **name == *known.name);
+            if let Some(&(_, verdict)) = verdict {
+                live.published.service_verdicts.set(service, moved(verdict));
+                if verdict.state() == State::Dead {
+                    // Only a beat changes that, however long ago the last one was.
+                    live.observed.sessions.set_state(service, State::Dead);
+                }
+            }
+        }
+    }
 }
 
 /// A list whose items are made while it is written, so that a dead site takes little memory.
@@ -97,63 +143,39 @@ impl SavedVerdicts {
         Some(saved)
     }
 
-    /// Corrects the verdicts that changed after they were saved. A monitor that was killed could not save them again, but its
-    /// history has every change.
-    pub(super) async fn add_history(&mut self, folder: PathBuf) {
-        let time = self.time / 1_000_000..u64::MAX;
-        let find = move || history::find(&folder, u64::MAX, time, usize::MAX, |_| true);
-
-        // If it cannot be read, hosts that recovered keep their verdicts until they answer again.
-        if let Ok(changes) = disk::with_timeout(find).await {
-            self.forget_changed(&changes.events);
-            self.add_dead_services(&changes.events);
+    /// Takes verdicts that are newer than the saved ones.
+    pub(super) fn update(&mut self, verdicts: HashMap<Subject, Verdict>) {
+        if verdicts.is_empty() {
+            return;
         }
-    }
-
-    /// Takes the changes since the verdicts were saved, newest first.
-    fn forget_changed(&mut self, changes: &[PastEvent]) {
-        let newest: HashMap<_, _> =
-            changes.iter().rev().map(|change| (change.subject(), change.to)).collect();
-        let has_changed = |subject: Subject, verdict: Verdict| {
-            let to = newest.get(&subject);
-            to.is_some_and(|&to| to != Some(verdict.state()))
-        };
-        for SavedTarget { id, verdict, services, .. } in &mut self.targets {
-            if has_changed(Subject::Target(id.clone()), *verdict) {
-                *verdict = Verdict::default();
-            }
-            services.retain(|(service, verdict)| {
-                let id = ServiceId { target: id.clone(), service: (**service).into() };
-                !has_changed(Subject::Service(id), *verdict)
-            });
-        }
-    }
-
-    /// Adds the services that have died since. Their saved sessions would make them `up` again,
-    /// and return their hosts to the load balancer.
-    fn add_dead_services(&mut self, changes: &[PastEvent]) {
-        let mut seen = HashSet::new();
-        let newest = changes.iter().filter(|change| seen.insert(change.subject()));
         let mut positions: HashMap<_, _> =
             self.targets.iter().map(|target| target.id.clone()).zip(0..).collect();
-        for change in newest.filter(|change| change.to == Some(State::Dead)) {
-            let Subject::Service(ServiceId { target: id, service }) = change.subject() else {
-                continue;
+        for (subject, verdict) in verdicts {
+            let (id, service) = match subject {
+                Subject::Target(id) => (id, None),
+                Subject::Service(ServiceId { target, service }) => (target, Some(service)),
             };
+            if !is_down(verdict) && !positions.contains_key(&id) {
+                continue;
+            }
             let position = *positions.entry(id.clone()).or_insert_with(|| {
                 self.targets.push(SavedTarget {
                     id,
                     verdict: Verdict::default(),
                     services: Vec::new(),
                     matched: None,
+                    distance: None,
                 });
                 self.targets.len() - 1
             });
-            let services = &mut self.targets[position].services;
-            if services.iter().all(|(name, _)| **name != *service) {
-                let since = change.time.saturating_mul(1_000_000).saturating_sub(self.offset);
-                let dead = Verdict::new(State::Dead, &Cause::SessionEnded, Moment(since));
-                services.push((service.to_string(), dead));
+            let target = &mut self.targets[position];
+            let Some(service) = service else {
+                target.verdict = verdict;
+                continue;
+            };
+            target.services.retain(|(name, _)| **name != *service);
+            if is_down(verdict) {
+                target.services.push((service.to_string(), verdict));
             }
         }
     }
@@ -172,21 +194,8 @@ impl SavedVerdicts {
         let down = down.filter(|&service| is_down(verdicts.get(service)));
         let hosts: Vec<_> =
             down.filter_map(|service| Some(fleet.service(service)?.target)).collect();
-        union(&[&not_up, &hosts]).into_iter().filter_map(move |index| {
-            let target = fleet.target(index)?;
-            let services = fleet.services_of(index).filter_map(|(service, known)| {
-                let verdict = snapshot.service_verdict(service);
-                is_down(verdict).then(|| (known.name.to_string(), verdict))
-            });
-            let services: Vec<_> = services.collect();
-            let verdict = snapshot.verdict(index);
-            (is_down(verdict) || !services.is_empty()).then(|| SavedTarget {
-                id: fleet.id_of(target),
-                matched: MatchedName::of(observed, fleet, index),
-                verdict,
-                services,
-            })
-        })
+        let hosts = union(&[&not_up, &hosts]).into_iter();
+        hosts.filter_map(move |index| SavedTarget::of(snapshot, observed, index))
     }
 
     /// Saves the current verdicts in `folder`, with the `earlier` verdicts of targets whose discovery source is still unread.
@@ -246,34 +255,28 @@ impl SavedVerdicts {
             clock::monotonic().saturating_sub(live.observed.probers.age().as_nanos() as u64);
         let moved = |verdict: Verdict| verdict.at(convert(verdict.since()).min(started));
         let mut count = 0;
-        for SavedTarget { id, verdict, services, matched } in &self.targets {
-            let Some(index) = fleet.find(id) else {
+        for target in &self.targets {
+            let Some(index) = fleet.find(&target.id) else {
                 continue;
             };
             if !fleet.judges(index) || !is_wanted(index) {
                 continue;
             }
             count += 1;
-            if let Some(matched) = matched {
-                matched.restore(&live.observed, fleet, index);
-            }
-            if is_down(*verdict) {
-                live.published.verdicts.set(index, moved(*verdict));
-            }
-            for (service, known) in fleet.services_of(index) {
-                let verdict = services.iter().find(|(name, _)| **name == *known.name);
-                if let Some(&(_, verdict)) = verdict {
-                    live.published.service_verdicts.set(service, moved(verdict));
-                    if verdict.state() == State::Dead {
-                        // Only a beat changes that, however long ago the last one was.
-                        live.observed.sessions.set_state(service, State::Dead);
-                    }
-                }
-            }
+            target.restore(live, fleet, index, moved);
         }
         if count > 0 {
             tracing::info!(targets = count, "{count} targets keep their verdicts of the last run");
         }
+    }
+}
+
+/// Returns a distance, ns, by which a late reply stays late and the host's usual ones are not:
+/// those took less than half as long, and a reply is late from twice the distance.
+fn implied_distance(verdict: Verdict) -> Option<u64> {
+    match verdict.bare_cause() {
+        Cause::Late(millis) => Some(u64::from(millis) * 1_000_000 / 3),
+        _ => None,
     }
 }
 

@@ -47,10 +47,21 @@ pub fn findings(live: &Live, metrics: &MonitorMetrics, now: Moment, time: u64) -
     let by_id = tickets::by_incident(&all, &open.collect());
     let findings = by_id.into_iter().filter_map(|(id, mut faults)| {
         faults.sort_by_key(|fault| (!fault.is_due, &fault.text));
-        let summary = first_of(faults.iter().map(|fault| fault.text.clone()))?;
+        let mut summary = first_of(faults.iter().map(|fault| fault.text.clone()))?;
+        let mut reasons = None;
+        // One disk that has lost a file must not hide another that saves nothing.
+        if id == FaultSource::UnsavedState.cause() {
+            let due = faults.iter().filter(|fault| fault.is_due);
+            let texts: Vec<_> = due.map(|fault| &*fault.text).collect();
+            if !texts.is_empty() {
+                summary = texts.join("; ");
+            }
+            reasons = Some(texts.len() as u32);
+        }
         let since = began(time, faults[0].allowance());
         let mut finding = Finding::unwatched(&id, Severity::Warning, summary, since);
         finding.is_explained = !faults[0].is_due;
+        finding.reasons = reasons;
         finding.facts.subject = faults[0].subject.as_ref().map(|subject| subject.id.clone());
         Some(finding)
     });

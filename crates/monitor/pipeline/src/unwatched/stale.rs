@@ -10,13 +10,8 @@ use heartprobe_net::resolve::VanishedNames;
 use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
-use tokio::sync::watch;
 
 const CAUSE: &str = "stale-address";
-
-/// The board on which the daemon publishes the names that DNS has withdrawn.
-#[derive(Debug, Default)]
-pub struct VanishedBoard(pub watch::Sender<Arc<VanishedNames>>);
 
 #[derive(Debug, Default)]
 pub struct StaleAddresses {
@@ -97,14 +92,17 @@ impl StaleAddresses {
     }
 
     fn follow_names(&mut self, live: &Live, fleet: &Arc<Fleet>, now: Moment) {
-        let names = live.extensions.board::<VanishedBoard>().0.borrow().clone();
+        let names = live.observed.vanished_names.load_full();
         if Arc::ptr_eq(&self.inputs.0, fleet) && Arc::ptr_eq(&self.inputs.1, &names) {
             return;
         }
         let targets = fleet.iter().take_while(|_| !names.is_empty());
         let stale = targets.filter_map(|(index, target)| {
-            let is_watched =
-                fleet.class_of(target).pinged && fleet.group_of(target).min_up.is_none();
+            let class = fleet.class_of(target);
+            let is_watched = class.pinged
+                && !class.checks_names()
+                && target.address.is_some()
+                && fleet.group_of(target).min_up.is_none();
             let since =
                 names.get(&*target.host_name().filter(|_| is_watched)?.to_ascii_lowercase())?;
             Some((index, now.saturating_sub(nanos(since.elapsed()))))

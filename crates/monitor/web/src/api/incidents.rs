@@ -1,8 +1,7 @@
 //! Open and past incidents.
 //!
-//! The incidents of the last hour come first, then older and recovered ones. Within each part, the
-//! order is by severity, then by extent (half of a scope, several hosts, one host), and then newest
-//! first. One incident is answered with its first 200 hosts.
+//! What is down comes first, the most severe and largest first. Milder, recovered and silenced
+//! incidents follow. One incident is answered with its first 200 hosts.
 
 mod check_step;
 mod first_step;
@@ -22,12 +21,14 @@ use axum::{
 };
 use heartprobe_fleet::TargetId;
 use heartprobe_http::problem::Problem;
-use heartprobe_incident_types::{Incident, IncidentKind, IncidentScope, Measurement, Pattern};
+use heartprobe_incident_types::{
+    Incident, IncidentKind, IncidentScope, Measurement, Pattern, Severity,
+};
 use heartprobe_live::{
     action_reports::IncidentAction,
     incidents::{
         RECENT, archive,
-        report::{IncidentReport, rfc3339},
+        report::{IncidentReport, SilenceReport, rfc3339},
     },
     ranking::sort_by_rank,
     readings::TargetReading,
@@ -48,12 +49,13 @@ use crate::WebState;
 /// The length of a whole id, which no other id begins with.
 const ID_LENGTH: usize = 12;
 
-/// Some incidents: the new ones, the other open ones, then the ended ones, the last to end first.
+/// Some incidents: the open ones, the worst first, then the ended ones, the last to end first.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct IncidentPage {
     /// The incidents.
     pub incidents: Vec<IncidentReport>,
-    /// How many of the first incidents are new: they opened within the last hour, and have not recovered.
+    /// How many of them are new: they opened within the last hour, and have neither recovered nor
+    /// been silenced.
     pub new_incidents: usize,
     /// Where the next page begins, for `after`; `null`: this is the last one.
     pub next: Option<String>,
@@ -81,9 +83,12 @@ pub struct IncidentDetail {
     /// For an open outage: up to five of its groups, with how many hosts serve now.
     #[serde(default)]
     pub serving: Vec<serving::GroupServing>,
-    /// The windows that were added for it, and hold now.
+    /// Its silence, and the windows that were added for it or that hold its withdrawn hosts.
     #[serde(default)]
     pub silences: Vec<MaintenanceReport>,
+    /// Its silence, if somebody has ended that before the recovery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended_silence: Option<SilenceReport>,
 }
 
 /// A host of an incident.
@@ -110,6 +115,9 @@ pub struct IncidentMilestone {
     pub time: String,
     /// How many hosts were affected.
     pub affected: u32,
+    /// Whether hosts had left without a recovery by then.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub withdrawn: bool,
 }
 
 /// Which incidents are asked for.
@@ -149,27 +157,39 @@ pub(super) fn router() -> Router<Arc<WebState>> {
         .route("/incidents/{id}", get(get_incident).layer(from_fn(super::search)))
 }
 
-/// Sorts incidents as people need them at `now`, and returns how many are new. The new ones lead, and older, recovered and ended ones
-/// follow. Open ones of the same rank are sorted by severity, then with those of half a scope first, then those of several hosts,
-/// and then the latest first. Only the
-/// first few are shown, and single hosts must not push a rack out of sight. Ended ones keep their order.
-pub(super) fn new_first(incidents: &mut [Arc<Incident>], now: u64) -> usize {
-    let is_new = |incident: &Incident| {
-        let headline = &incident.headline;
-        now.saturating_sub(headline.opened) < NEW_FOR.as_millis() as u64
-            && incident.recovered.is_none()
-            && headline.ended.is_none()
-    };
+/// Sorts incidents as people need them, because only the first few are shown. Ended ones come last,
+/// and keep their order.
+pub(super) fn worst_first(incidents: &mut [Arc<Incident>]) {
     incidents.sort_by_key(|incident| {
         let headline = &incident.headline;
-        Reverse(headline.ended.is_none().then(|| {
-            let lasts = incident.recovered.is_none();
-            let is_shared = incident.peak > 1 && headline.pattern != Pattern::Restarts;
-            let is_half = is_shared && (1..=2 * incident.affected).contains(&headline.total);
-            (is_new(incident), lasts, headline.severity, is_half, is_shared, headline.opened)
-        }))
+        let is_down = headline.kind.is_outage()
+            && headline.pattern == Pattern::Outage
+            && headline.severity > Severity::Info;
+        // What is still down ranks by its present size, however many others have recovered.
+        let is_recovering = !is_down && 2 * incident.affected < incident.peak;
+        let rank = (
+            incident.silenced().is_none(),
+            incident.recovered.is_none(),
+            is_down,
+            !is_recovering,
+            headline.severity,
+            incident.affected,
+            headline.opened,
+        );
+        Reverse(headline.ended.is_none().then_some(rank))
     });
-    incidents.partition_point(|incident| is_new(incident))
+}
+
+/// Counts the incidents that opened within the last hour, and have neither recovered nor been
+/// silenced.
+pub(super) fn count_new(incidents: &[Arc<Incident>]) -> usize {
+    let now = clock::unix_millis();
+    let new = incidents.iter().filter(|incident| {
+        now.saturating_sub(incident.headline.opened) < NEW_FOR.as_millis() as u64
+            && incident.recovered.is_none()
+            && incident.silenced().is_none()
+    });
+    new.count()
 }
 
 /// Searches the archive, if it has incidents that memory lacks.
@@ -239,17 +259,16 @@ async fn list_incidents(
     // All open ones are among them, whatever the limit.
     let mut found =
         find(&shared, since, first + limit + 1, move |incident| filter.matches(incident)).await?;
-    let new = new_first(&mut found, clock::unix_millis());
+    worst_first(&mut found);
     let is_last = found.len() <= first + limit;
     let missing = describe_dropped(&shared, since.filter(|_| is_last)).await;
+    let listed: Vec<_> = found.into_iter().skip(first).take(limit).collect();
     Ok(answer(&IncidentPage {
         missing,
-        new_incidents: new.saturating_sub(first).min(limit),
+        new_incidents: count_new(&listed),
         next: (!is_last).then(|| (first + limit).to_string()),
-        incidents: found
+        incidents: listed
             .iter()
-            .skip(first)
-            .take(limit)
             .map(|incident| shared.web.exporter.live.incident_report(incident))
             .collect(),
     }))
@@ -337,6 +356,7 @@ async fn get_incident(
     let timeline = incident.timeline.iter().map(|milestone| IncidentMilestone {
         time: rfc3339(milestone.time),
         affected: milestone.affected,
+        withdrawn: milestone.has_withdrawn,
     });
     let selector = match &incident.headline.scope {
         IncidentScope::Labels(labels) => labels.iter().map(|label| label.clone().into()).collect(),
@@ -353,7 +373,8 @@ async fn get_incident(
     Ok(answer(&IncidentDetail {
         first_step: is_lasting.then(|| first_step::choose(&incident, parent.as_ref(), shown)),
         serving: serving::of(&incident, &overview),
-        silences: maintenance::of_incident(&incident.headline.id, live),
+        silences: maintenance::of_incident(&incident, live),
+        ended_silence: incident.silence.as_ref().filter(|one| one.until.is_some()).map(Into::into),
         report: live.incident_report(&incident),
         actions: live
             .extensions
@@ -369,41 +390,40 @@ async fn get_incident(
 
 #[cfg(test)]
 mod tests {
-    use heartprobe_incident_types::Severity;
     use heartprobe_live::testing::incident;
 
     use super::*;
 
     #[test]
-    fn new_incidents_lead_and_single_hosts_hide_no_rack() {
-        let now = 100 * NEW_FOR.as_millis() as u64;
-        let make = |(id, minutes, severity): (&str, u64, Severity)| {
-            let mut incident = incident(id);
-            incident.headline.opened = now - minutes * 60_000;
+    fn what_is_down_leads_whatever_its_age() {
+        use IncidentKind::{Down, Loss, Slow, Zombie};
+        use Severity::{Critical, Info, Warning};
+
+        let expected = [
+            ("rack", Down, Critical, [40, 40], 30),
+            ("stragglers", Down, Critical, [2, 80], 2),
+            ("url", Zombie, Critical, [1, 1], 4),
+            ("database", Down, Critical, [1, 1], 500),
+            ("lab", Down, Warning, [9, 9], 3),
+            ("loss", Loss, Critical, [80, 80], 20),
+            ("slow", Slow, Warning, [900, 900], 1),
+            ("printer", Down, Info, [1, 1], 1),
+            ("fading loss", Loss, Critical, [3, 80], 10),
+            ("recovered", Down, Critical, [0, 80], 2),
+            ("ended", Down, Critical, [0, 900], 1),
+        ];
+        let mut incidents = expected.map(|(id, kind, severity, [affected, peak], minutes)| {
+            let mut incident = Incident { affected, peak, ..incident(id) };
+            incident.headline.kind = kind;
             incident.headline.severity = severity;
-            incident.affected = if id.ends_with("host") { 1 } else { minutes as u32 };
-            incident.peak = incident.affected;
-            incident.recovered = id.starts_with("recovered").then_some(now);
-            incident.headline.ended = id.starts_with("ended").then_some(now);
+            incident.headline.opened = clock::unix_millis() - minutes * 60_000;
+            incident.recovered = (affected == 0).then_some(0);
+            incident.headline.ended = (id == "ended").then_some(0);
             Arc::new(incident)
-        };
-        let mut incidents = [
-            ("last week", 5_000, Severity::Critical),
-            ("this morning", 61, Severity::Critical),
-            ("recovered", 2, Severity::Critical),
-            ("most", 50, Severity::Critical),
-            ("rack", 30, Severity::Critical),
-            ("ticket", 3, Severity::Warning),
-            ("host", 5, Severity::Critical),
-            ("latest host", 4, Severity::Critical),
-            ("ended last", 9, Severity::Warning),
-            ("ended first", 3, Severity::Critical),
-        ]
-        .map(make);
-        assert_eq!(new_first(&mut incidents, now), 5);
-        assert_eq!(
-            incidents.map(|incident| incident.headline.id.clone()).join(", "),
-            "most, rack, latest host, host, ticket, this morning, last week, recovered, ended last, ended first"
-        );
+        });
+        incidents.reverse();
+        worst_first(&mut incidents);
+        assert_eq!(incidents.each_ref().map(|one| &*one.headline.id), expected.map(|one| one.0));
+        assert_eq!(count_new(&incidents), 8);
     }
 }

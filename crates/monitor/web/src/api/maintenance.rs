@@ -5,8 +5,13 @@ mod error;
 mod list;
 mod preview;
 mod request;
+mod silence;
 
-use std::{sync::Arc, time::SystemTime};
+use std::{
+    collections::HashSet,
+    sync::Arc,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
 
 use axum::{
     Extension, Router,
@@ -19,7 +24,9 @@ use axum::{
 };
 use heartprobe_fleet::{Fleet, TargetId, TargetSearch, TargetSet};
 use heartprobe_http::{access::Requester, is_json, problem::Problem};
+use heartprobe_incident_types::Incident;
 use heartprobe_live::{
+    action_reports::MaintenanceRule,
     maintenance::{Hosts, MOST_WINDOWS, Maintenance, MaintenanceWindow, SelectorDoubt},
     snapshot::Live,
 };
@@ -50,6 +57,7 @@ struct PlannedQuery {
 
 /// A window, or one occurrence of it.
 #[derive(Debug, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of the API")]
 pub struct MaintenanceReport {
     /// By which it can be ended.
     pub id: String,
@@ -75,6 +83,15 @@ pub struct MaintenanceReport {
     pub author: Option<String>,
     /// Whether it has not begun yet.
     pub planned: bool,
+    /// Whether the configuration has it, so that only a reload removes it.
+    #[serde(default)]
+    pub configured: bool,
+    /// Whether it is the silence of an incident, which puts no host into maintenance.
+    #[serde(default)]
+    pub silence: bool,
+    /// The rules that act on its targets because they are in maintenance.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rules: Vec<MaintenanceRule>,
     /// When it recurs; `null`: it does not.
     pub cron: Option<String>,
     /// The zone of `cron`.
@@ -91,7 +108,19 @@ impl MaintenanceReport {
     fn new(window: &MaintenanceWindow, targets: &TargetSet, fleet: &Fleet, live: &Live) -> Self {
         let first = targets.iter().take(NAMED);
         let cron = window.repeat().map(|repeat| &repeat.cron);
+        let incidents = live.incidents.current();
+        let subject = silence::incident_of(window, &incidents).map(|one| one.headline.subject());
+        let covers = || subject.or_else(|| covered_by(window, live, fleet));
+        let silence = silence::is_one(window);
+        let mut rules = Vec::new();
+        if !silence {
+            let extensions = live.extensions.all();
+            rules.extend(extensions.iter().flat_map(|one| one.maintenance_rules(targets, fleet)));
+        }
         Self {
+            silence,
+            rules,
+            configured: live.maintenance.is_configured(window.series()),
             id: window.series().to_owned(),
             hosts: window.to_string(),
             targets: targets.len() as usize,
@@ -106,7 +135,7 @@ impl MaintenanceReport {
             reason: window.reason.clone(),
             author: window.author.clone(),
             until_up: window.is_until_up(),
-            covers: targets.is_empty().then(|| covered_by(window, live, fleet)).flatten(),
+            covers: targets.is_empty().then(covers).flatten(),
             warning: None,
             notices: Vec::new(),
         }
@@ -144,7 +173,7 @@ async fn list_maintenance(
     Query(query): Query<PlannedQuery>,
 ) -> Response {
     let live = &shared.web.exporter.live;
-    let windows = query.windows(&live.maintenance);
+    let windows = query.windows(live);
     let fleet = live.whole_fleet();
     let windows = with_targets(&windows, &mut TargetSearch::new(&fleet)).into_iter();
     let reports =
@@ -152,23 +181,35 @@ async fn list_maintenance(
     answer(&reports.collect::<Vec<_>>())
 }
 
-/// Describes the windows that were added for an incident, and hold now.
-pub(super) fn of_incident(id: &str, live: &Live) -> Vec<MaintenanceReport> {
-    let hosts = format!("incident {id}");
-    let current = live.maintenance.current();
-    let windows = current.iter().map(Arc::as_ref);
-    let windows = windows.filter(|one| one.list.as_ref().is_some_and(|list| list.hosts == hosts));
+/// Describes the silence of an incident, and the windows that were added for it or that hold its
+/// withdrawn hosts.
+pub(super) fn of_incident(incident: &Incident, live: &Live) -> Vec<MaintenanceReport> {
     let fleet = live.whole_fleet();
-    let windows = with_targets(windows, &mut TargetSearch::new(&fleet)).into_iter();
+    let mut windows = PlannedQuery { planned: false }.windows(live);
+    let mut of_members = HashSet::new();
+    let maintained = live.maintenance.targets(&fleet);
+    if incident.withdrawn > 0 {
+        let members = incident.members.iter().filter_map(|id| maintained.get(&fleet.find(id)?));
+        // A later window has nothing to do with the incident.
+        let end = incident.headline.ended.map(|time| UNIX_EPOCH + Duration::from_millis(time));
+        let earlier = members.filter(|window| end.is_none_or(|end| window.since <= end));
+        of_members.extend(earlier.map(|window| window.whole_id()));
+    }
+    windows.retain(|window| {
+        window.incident() == Some(&incident.headline.id) || of_members.contains(window.whole_id())
+    });
+    let windows = with_targets(&windows, &mut TargetSearch::new(&fleet)).into_iter();
     windows
         .map(|(window, targets)| MaintenanceReport::new(window, &targets, &fleet, live))
         .collect()
 }
 
 impl PlannedQuery {
-    fn windows(&self, maintenance: &Maintenance) -> Vec<MaintenanceWindow> {
+    /// Returns the silences, followed by the windows.
+    fn windows(&self, live: &Live) -> Vec<MaintenanceWindow> {
         let now = SystemTime::now();
-        let mut windows = maintenance.upcoming(now);
+        let mut windows = silence::all(live);
+        windows.extend(live.maintenance.upcoming(now));
         windows.retain(|window| self.planned || window.has_begun(now));
         windows
     }
@@ -209,6 +250,9 @@ async fn begin_maintenance(
     // Verdicts know of the window once a reader has found its targets.
     live.overview();
     let warning = save_warning(&live.maintenance).await;
+    if report.silence {
+        silence::await_tracker(live).await;
+    }
     Ok(answer(&MaintenanceReport { author, warning, ..report }))
 }
 
@@ -224,7 +268,9 @@ async fn preview_maintenance(
         targets: report.targets,
         behind: if request.until_up { 0 } else { preview::count_behind(&targets, &fleet) },
         first: report.first,
+        covers: report.covers,
         notices: report.notices,
+        rules: report.rules,
         resolve_after_seconds: live.incidents.settings.load().resolve_after.as_secs_f64(),
     }))
 }
@@ -243,17 +289,23 @@ impl Draft {
         let fleet = live.whole_fleet();
         let now = SystemTime::now();
         request.check()?;
+        let incidents = live.incidents.current();
+        let incident = request.incident.as_deref().map(|id| incidents.complete_id(id).to_owned());
+        let request = &MaintenanceRequest { incident, ..request.clone() };
         let covers = covered_by_features(request, live, &fleet)?;
         let doubt = match covers {
             Some(_) => None,
             None => check_selector(&request.hosts, &fleet)?,
         };
-        let (windows, left_out) = if request.is_for_a_list() {
-            list::windows(request, live, now)?
-        } else {
-            (vec![request.window(&fleet, now)?], None)
+        let (windows, left_out) = match &request.incident {
+            Some(id) if request.until_up => {
+                (vec![silence::entry(id, &request.reason, live, now)?], None)
+            }
+            _ if request.is_for_a_list() => list::windows(request, live, now)?,
+            _ => (vec![request.window(&fleet, now)?], None),
         };
-        let first: Vec<_> = windows.iter().filter_map(|one| one.occurrence(now)).collect();
+        let first = windows.iter().filter_map(|one| one.occurrence(now));
+        let first: Vec<_> = first.map(|one| silence::with_hosts(&one, &incidents)).collect();
         let mut search = TargetSearch::new(&fleet);
         let (first, targets) = with_targets(&first, &mut search).pop().ok_or_else(|| {
             Problem::bad_request("it would be over already; choose a later start")
@@ -262,7 +314,6 @@ impl Draft {
             return Err(RequestError::Search(error.to_string()).into());
         }
         // A group without hosts, and hosts that were removed, can still have a page.
-        let incidents = live.incidents.current();
         let ends_page = request.incident.is_some()
             || incidents.open.iter().any(|open| first.covers(0, &open.headline.labels))
             || fleet
@@ -352,8 +403,15 @@ async fn end_maintenance(
     let fleet = live.whole_fleet();
     let which = target_path::restore(&fleet, which);
     let mut search = TargetSearch::new(&fleet);
-    let candidates = query.windows(&live.maintenance);
-    let windows = meant(&which, &candidates, &fleet, &mut search);
+    let candidates = query.windows(live);
+    let mut windows = meant(&which, &candidates, &fleet, &mut search);
+    // A host such as db1 must not stand for an incident whose id begins so.
+    if windows.is_empty() && fleet.named(&which).is_empty() {
+        let incidents = live.incidents.current();
+        let id = incidents.complete_id(&which);
+        windows.extend(candidates.iter().filter(|window| window.incident() == Some(id)));
+    }
+    let windows = silence::with_duplicates(windows, &candidates);
     if windows.is_empty() {
         let maintained = live.maintenance.targets(&fleet);
         let all = live.maintenance.upcoming(SystemTime::now());
@@ -410,6 +468,9 @@ async fn end_maintenance(
         }
     }
     let warning = save_warning(&live.maintenance).await;
+    if windows.iter().any(|window| silence::is_one(window)) {
+        silence::await_tracker(live).await;
+    }
     let ended = with_targets(windows, &mut search).into_iter();
     let reports = ended.map(|(window, targets)| MaintenanceReport {
         warning: warning.clone(),

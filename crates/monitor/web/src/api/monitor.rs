@@ -2,7 +2,13 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use axum::{Extension, Router, extract::State, response::Response, routing::get};
+use axum::{
+    Extension, Router,
+    extract::State,
+    http::StatusCode,
+    response::Response,
+    routing::{get, post},
+};
 use heartprobe_http::access::Requester;
 use heartprobe_live::{exposition::Exporter, snapshot::Live};
 use heartprobe_metrics::{ReadResult, Unfit};
@@ -52,7 +58,7 @@ struct MonitorReport {
     links: Vec<ExternalLink>,
     /// The user who asks, if the monitor has users.
     user: Option<String>,
-    /// Whether the client may make changes from anywhere, as a browser has to.
+    /// Whether the client may make changes from anywhere.
     operator: bool,
     /// The fields of features, such as `mesh`.
     #[serde(flatten)]
@@ -109,7 +115,10 @@ impl From<ReadResult> for ReadReport {
 }
 
 pub(super) fn router() -> Router<Arc<WebState>> {
-    Router::new().route("/monitor", get(get_monitor))
+    Router::new()
+        .route("/monitor", get(get_monitor))
+        // Only the access rules answer here, so a form learns what they would say to its change.
+        .route("/permission", post(StatusCode::NO_CONTENT))
 }
 
 /// Returns the mass failures that last, a sentence each.

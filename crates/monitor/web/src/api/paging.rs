@@ -3,7 +3,11 @@
 use std::{fmt::Write as _, time::Duration};
 
 use heartprobe_incident_types::{Paging, PagingState, Severity};
-use heartprobe_live::{delivery::Delivery, incidents::report::rfc3339, overview::Overview};
+use heartprobe_live::{
+    delivery::{Delivery, DeliveryState},
+    incidents::report::{SilenceReport, rfc3339},
+    overview::Overview,
+};
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
@@ -50,6 +54,20 @@ impl PagingReport {
     pub fn of(overview: &Overview<'_>, index: TargetIndex) -> Option<Self> {
         if overview.is_wholly_up(index) {
             return None;
+        }
+        if let Some(incident) = overview.silence_of_host(index, |_| true) {
+            let silence = SilenceReport::from(incident.silenced()?);
+            // The next shift must still see that somebody was woken.
+            let sent = overview.own.live.notifications(incident).into_iter();
+            let sent = sent.filter(|message| message.state == DeliveryState::Delivered);
+            return Some(Self {
+                deliveries: sent.map(|one| Delivery { state: one.state, rule: one.rule }).collect(),
+                severity: Some(incident.headline.severity),
+                reason: silence.to_string(),
+                incident: Some(incident.headline.id.clone()),
+                opened: Some(rfc3339(incident.headline.opened)),
+                ..Self::excused()
+            });
         }
         let key = overview.fleet.key_of(overview.fleet.target(index)?);
         let Some(paging) = overview.own.live.incidents.paging.load().get(key) else {
@@ -117,7 +135,10 @@ impl PagingReport {
             }
             ("waiting", _, Some(due)) => format!("{future} by {}: {reason}.", show(due)),
             ("waiting", ..) => format!("No alert yet: {reason}."),
-            ("excused", ..) => format!("No page for now: {reason}{incident}."),
+            ("excused", ..) => {
+                let deliveries = self.describe_deliveries(message);
+                format!("{deliveries}No page for now: {reason}{incident}.")
+            }
             (state, ..) => format!("{state}: {reason}{incident}."),
         }
     }

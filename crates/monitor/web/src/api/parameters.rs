@@ -1,6 +1,6 @@
 //! Parameters that several paths have. Each type checks its text.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use heartprobe_fleet::matchers::LabelMatchers;
 use heartprobe_http::problem::Problem;
@@ -112,8 +112,7 @@ pub struct TimeParameter(pub u64);
 
 impl From<SystemTime> for TimeParameter {
     fn from(time: SystemTime) -> Self {
-        let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-        Self(since.as_millis() as u64)
+        Self(heartprobe_time::unix_millis(time))
     }
 }
 

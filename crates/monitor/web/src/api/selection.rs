@@ -86,6 +86,8 @@ impl TargetMatcher<'_> {
         };
         let is_maintained = |wanted| overview.maintenance.contains_key(&index) == wanted;
         let has_labels = |labels: &LabelMatchers| labels.matches_target(fleet, target);
+        let has_text =
+            |text: &TextMatcher| text.is_in_target(target) || text.is_in_path(fleet, target);
         let has_value =
             |text: &TextMatcher| fleet.all_labels_of(target).any(|(_, value)| text.is_in(value));
         self.group.is_none_or(is_group)
@@ -93,7 +95,7 @@ impl TargetMatcher<'_> {
             && self.maintenance.is_none_or(is_maintained)
             && self.behind.is_none_or(|wanted| overview.is_behind_dead_parent(index) == wanted)
             && self.labels.is_none_or(has_labels)
-            && self.text.as_ref().is_none_or(|text| text.is_in_target(target))
+            && self.text.as_ref().is_none_or(has_text)
             && self.label_text.as_ref().is_none_or(has_value)
     }
 }
@@ -115,6 +117,8 @@ pub fn find_group(fleet: &Fleet, name: &str) -> Result<u32, Problem> {
 /// A part of a name, in any case.
 pub struct TextMatcher {
     pattern: Regex,
+    /// For `GROUP/PART`: the group, and the part of a name in it.
+    in_group: Option<(String, Regex)>,
     /// Whether an address can have that part.
     fits_address: bool,
     /// What stands between two dots of it, which an IPv4 address has in a row; `None`: none has it.
@@ -124,12 +128,20 @@ pub struct TextMatcher {
 impl TextMatcher {
     /// Creates it for this part.
     pub fn new(text: &str) -> Result<Self, Problem> {
-        let pattern = RegexBuilder::new(&regex::escape(text)).case_insensitive(true).build();
+        let compile = |text: &str| {
+            let pattern = RegexBuilder::new(&regex::escape(text)).case_insensitive(true).build();
+            pattern.map_err(|_| Problem::bad_request("text: too long"))
+        };
+        let in_group = match text.split_once('/') {
+            Some((group, part)) => Some((group.to_owned(), compile(part)?)),
+            None => None,
+        };
         let is_address = |byte: u8| byte.is_ascii_hexdigit() || b".:[]".contains(&byte);
         let parts: Vec<_> = text.split('.').collect();
         let between_dots = parts.get(1..parts.len() - 1).unwrap_or_default();
         Ok(Self {
-            pattern: pattern.map_err(|_| Problem::bad_request("text: too long"))?,
+            pattern: compile(text)?,
+            in_group,
             fits_address: text.bytes().all(is_address),
             octets: between_dots.iter().map(|part| part.parse().ok()).collect(),
         })
@@ -148,6 +160,14 @@ impl TextMatcher {
         };
         let is_ipv6 = address.is_ipv6();
         self.fits_address && self.octets.as_deref().map_or(is_ipv6, has_octets)
+    }
+
+    /// Returns whether it is the group of a target, a slash, and a part of the target's name.
+    fn is_in_path(&self, fleet: &Fleet, target: &Target) -> bool {
+        self.in_group.as_ref().is_some_and(|(group, part)| {
+            fleet.group_of(target).name.eq_ignore_ascii_case(group)
+                && part.is_match(&target.label().to_string())
+        })
     }
 
     /// Returns whether the name or the address of a target has it.

@@ -10,28 +10,32 @@ use axum::{
     response::Response,
     routing::get,
 };
-use heartprobe_fleet::Group;
+use heartprobe_fleet::{Fleet, Group, ShownTarget};
 use heartprobe_http::problem::Problem;
 use heartprobe_incident_types::Incident;
 use heartprobe_live::{
-    incidents::report::IncidentReport, overview::Overview, state_counts::CountsByState,
+    incidents::report::IncidentReport, overview::Overview, ranking::sort_by_rank,
+    state_counts::CountsByState,
 };
 use heartprobe_metrics::place::place_of;
-use heartprobe_os::clock;
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
 pub use self::checks::FailingHosts;
 use super::{
-    actions::DrainedHosts,
+    actions::up_but_drained,
     answer,
-    incidents::new_first,
+    incidents::{count_new, worst_first},
     monitor::{mass_failures, timing},
+    paging::is_down,
     parameters::Selector,
     selection::{TargetMatcher, find_group},
 };
 use crate::WebState;
+
+/// How many hosts of a kind are named.
+const NAMED: usize = 10;
 
 /// The whole fleet in numbers.
 #[derive(Debug, Serialize, Deserialize)]
@@ -44,18 +48,25 @@ pub struct FleetSummary {
     pub mass_failures: Vec<String>,
     /// The open incidents of these targets, in the order of `/api/v1/incidents`.
     pub incidents: Vec<IncidentReport>,
-    /// How many of the first incidents are new.
+    /// How many of them are new.
     pub new_incidents: usize,
     /// Whether an operator holds all actions.
     pub actions_held: bool,
     /// The hosts that are up, but out of a load balancer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub up_but_drained: Option<DrainedHosts>,
+    pub up_but_drained: Option<NamedHosts>,
+    /// The hosts that are down outside of maintenance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub down: Option<NamedHosts>,
     /// Why lists of targets could not be read, a sentence for each.
     pub failed_lists: Vec<String>,
     /// A sentence for each service that a group declares, but that is watched in another group.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unwatched_services: Vec<String>,
+    /// A sentence for each setting that does not fit the fleet, such as a rule that selects
+    /// nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub config_warnings: Vec<String>,
     /// The interfaces on which outages of the monitor keep excusing pings, a sentence for each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excused_pings: Vec<String>,
@@ -85,6 +96,24 @@ impl FleetSummary {
     }
 }
 
+/// Some hosts.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct NamedHosts {
+    /// How many there are.
+    pub count: usize,
+    /// The first ten.
+    pub targets: Vec<ShownTarget>,
+}
+
+impl NamedHosts {
+    /// Returns `None` if there is no host.
+    fn of(hosts: &[TargetIndex], fleet: &Fleet) -> Option<Self> {
+        let named = hosts.iter().take(NAMED).filter_map(|&host| fleet.target(host));
+        let targets = named.map(|target| fleet.shown(fleet.id_of(target))).collect();
+        (!hosts.is_empty()).then_some(Self { count: hosts.len(), targets })
+    }
+}
+
 /// A group in numbers.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct GroupSummary {
@@ -100,19 +129,29 @@ pub struct GroupSummary {
     pub maintenance: BTreeMap<String, u64>,
     /// How many services of targets in maintenance are in each state.
     pub service_maintenance: BTreeMap<String, u64>,
-    /// How many of its `unknown` targets are behind a dead parent, without those in maintenance.
+    /// How many of its other targets in each state have only silenced faults.
+    #[serde(default)]
+    pub silenced: BTreeMap<String, u64>,
+    /// How many of its other services in each state are silenced.
+    #[serde(default)]
+    pub service_silenced: BTreeMap<String, u64>,
+    /// How many of its `unknown` targets are behind a dead parent, without those that are in
+    /// maintenance or silenced.
     pub behind: u64,
     /// How many of its targets are in maintenance until they are up.
     pub known_dead: u64,
 }
 
 impl GroupSummary {
-    /// Returns how many of its targets, and how many of their services, are in a state, without those in maintenance.
-    pub fn without_maintenance(&self, state: State) -> [u64; 2] {
+    /// Returns how many of its targets, and how many of their services, are in a state, without
+    /// those that are in maintenance or silenced.
+    pub fn unexcused(&self, state: State) -> [u64; 2] {
         let of = |counts: &BTreeMap<String, u64>| counts.get(state.name()).copied().unwrap_or(0);
-        let targets = of(&self.targets).saturating_sub(of(&self.maintenance));
-        let services = of(&self.services).saturating_sub(of(&self.service_maintenance));
-        [targets, services]
+        let targets = [&self.targets, &self.maintenance, &self.silenced];
+        let services = [&self.services, &self.service_maintenance, &self.service_silenced];
+        [targets, services].map(|[all, in_maintenance, silenced]| {
+            of(all).saturating_sub(of(in_maintenance)).saturating_sub(of(silenced))
+        })
     }
 }
 
@@ -185,6 +224,33 @@ fn count(overview: &Overview<'_>, wanted: &[TargetIndex]) -> [CountsByState; 2] 
     [overview.count(targets), overview.count(services)]
 }
 
+/// Returns the `wanted` hosts that are down outside of maintenance: the dead ones, the zombies, and
+/// then those behind a dead parent.
+fn down(overview: &Overview<'_>, wanted: Option<&[TargetIndex]>) -> Vec<TargetIndex> {
+    let mut hosts = overview.not_up();
+    hosts.retain(|host| {
+        is_down(overview, *host)
+            && !overview.maintenance.contains_key(host)
+            && wanted.is_none_or(|wanted| wanted.binary_search(host).is_ok())
+    });
+    sort_by_rank(&mut hosts, |&host| -i128::from(overview.verdict(host).state().severity()));
+    hosts
+}
+
+/// Counts the silenced services on the hosts that `count`.
+fn count_silenced_services(
+    overview: &Overview<'_>,
+    counts: impl Fn(&TargetIndex) -> bool,
+) -> CountsByState {
+    if overview.silenced.is_empty() {
+        return overview.count(std::iter::empty());
+    }
+    let silenced = overview.services_other_than_up().filter(|(_, service)| {
+        counts(&service.target) && overview.silence_of_service(service).is_some()
+    });
+    overview.count(silenced.map(|(index, one)| (one.target, overview.service_verdict(index))))
+}
+
 /// Returns the number of each group, and the group in numbers. Of the `wanted` targets only groups are left that have some.
 pub fn summarize(
     overview: &Overview<'_>,
@@ -202,7 +268,12 @@ pub fn summarize(
     let is_counted =
         |index: &TargetIndex| !overview.maintenance.contains_key(index) && is_wanted(index);
     let lossy = overview.count_by_group(overview.lossy_targets().into_iter().filter(is_counted));
-    let behind = overview.not_up().into_iter().filter(is_counted);
+    let not_up = overview.not_up().into_iter().filter(is_counted);
+    let (silenced, others): (Vec<_>, Vec<_>) =
+        not_up.partition(|&host| overview.silence_of_host(host, |_| true).is_some());
+    let silenced = overview.count(silenced.into_iter().map(|host| (host, overview.verdict(host))));
+    let service_silenced = count_silenced_services(overview, is_counted);
+    let behind = others.into_iter();
     let behind =
         overview.count_by_group(behind.filter(|&index| overview.is_behind_dead_parent(index)));
     let known_dead = overview.known_dead().map(|(index, _)| index);
@@ -221,6 +292,8 @@ pub fn summarize(
             services: by_state(&services[number]),
             maintenance: by_state(&maintenance[number]),
             service_maintenance: by_state(&service_maintenance[number]),
+            silenced: by_state(&silenced[number]),
+            service_silenced: by_state(&service_silenced[number]),
         };
         (number, summary)
     };
@@ -258,7 +331,7 @@ async fn get_summary(
         .iter()
         .filter(|incident| filter.concerns(&overview, wanted.as_deref(), incident));
     let mut incidents: Vec<_> = incidents.cloned().collect();
-    let new_incidents = new_first(&mut incidents, clock::unix_millis());
+    worst_first(&mut incidents);
     let cluster = shared.web.cluster.as_deref();
     let mut features = serde_json::Map::new();
     for extension in exporter.live.extensions.all().iter() {
@@ -273,11 +346,16 @@ async fn get_summary(
             .iter()
             .map(|incident| exporter.live.incident_report(incident))
             .collect(),
-        new_incidents,
+        new_incidents: count_new(&incidents),
         actions_held: exporter.live.maintenance.hold().is_held,
-        up_but_drained: DrainedHosts::find(&overview, wanted.as_deref()),
+        up_but_drained: NamedHosts::of(
+            &up_but_drained(&overview, wanted.as_deref()),
+            &overview.fleet,
+        ),
+        down: NamedHosts::of(&down(&overview, wanted.as_deref()), &overview.fleet),
         failed_lists: failed_lists.collect(),
         unwatched_services: unwatched.map(ToString::to_string).collect(),
+        config_warnings: exporter.metrics.config_warnings.load().to_vec(),
         excused_pings: exporter.metrics.excused_pings.load().to_vec(),
         timing: timing(exporter),
         failed_checks: FailingHosts::find(&overview, wanted.as_deref()),

@@ -19,7 +19,10 @@ use heartprobe_live::{
     snapshot::Snapshot,
     verdicts::Verdict,
 };
-use heartprobe_verdicts::cause::{Cause, CauseFacts};
+use heartprobe_verdicts::{
+    cause::{Cause, CauseFacts},
+    verdict::State,
+};
 use probe_common::index::{ServiceIndex, TargetIndex};
 use serde::{Deserialize, Serialize};
 
@@ -177,7 +180,7 @@ struct TargetFilter {
     state: Option<StateList>,
     /// With these labels: `rack=r7,dc!=ams`, also with `=~` and `!~` for regular expressions.
     label: Option<Selector>,
-    /// Whose name or address contains this.
+    /// Whose name or address contains this. `GROUP/` in front selects a group.
     text: Option<String>,
     /// With a label whose value contains this.
     label_text: Option<String>,
@@ -247,6 +250,14 @@ pub(super) fn explain(overview: &Overview<'_>, host: TargetIndex, cause: &Cause)
     cause.to_string()
 }
 
+/// Returns whether a host has stopped answering pings. One without pings is dead only because its
+/// services are.
+pub(super) fn is_host_down(overview: &Overview<'_>, host: TargetIndex) -> bool {
+    let fleet = &overview.fleet;
+    let is_pinged = fleet.target(host).is_some_and(|target| fleet.class_of(target).pinged);
+    is_pinged && overview.verdict(host).state() == State::Dead
+}
+
 impl ServiceReport {
     fn new(snapshot: &Snapshot<'_>, reading: &ServiceReading<'_>) -> Self {
         Self {
@@ -259,8 +270,13 @@ impl ServiceReport {
         }
     }
 
-    /// Adds the window that covers this service on a host.
-    fn with_window(mut self, overview: &Overview<'_>, host: Option<TargetIndex>) -> Self {
+    /// Adds what its host explains: the window that covers this service, or the host's death.
+    fn on_host(mut self, overview: &Overview<'_>, host: Option<TargetIndex>) -> Self {
+        if self.verdict.state != State::Up.name()
+            && host.is_some_and(|host| is_host_down(overview, host))
+        {
+            self.verdict.cause = format!("the host is down; {}", self.verdict.cause);
+        }
         if let Some(window) = host.and_then(|host| overview.window_of_service(host, &self.service))
         {
             self.maintenance = Some(window.reason.clone());
@@ -274,7 +290,7 @@ impl ServiceReport {
         let service = overview.fleet.service(number)?;
         if let Some(reading) = overview.service_reading(service) {
             return Some(
-                Self::new(&overview.own, &reading).with_window(overview, Some(service.target)),
+                Self::new(&overview.own, &reading).on_host(overview, Some(service.target)),
             );
         }
         let known = overview.service(number)?;
@@ -286,7 +302,7 @@ impl ServiceReport {
             maintenance: None,
             maintenance_author: None,
         };
-        Some(report.with_window(overview, Some(service.target)))
+        Some(report.on_host(overview, Some(service.target)))
     }
 }
 
@@ -403,7 +419,7 @@ impl TargetSummary {
             services: services
                 .map(|service| {
                     ServiceReport::new(snapshot, &service)
-                        .with_window(overview, overview.in_whole(reading.index))
+                        .on_host(overview, overview.in_whole(reading.index))
                 })
                 .collect(),
         }

@@ -8,7 +8,7 @@ import { clockTime } from './time-zone.js';
 /** @typedef {{ rule: string, effect: string, since?: string, last?: string, repeated?: boolean, text: string }} Action */
 /** @typedef {{ count: number, targets: { group: string, target: string }[] }} Drained */
 
-/** The summary counts the whole fleet, so its answer serves for this long, ms. */
+/** The summary counts the whole fleet, so its answer serves for this long, ms, unless it names a drained host. */
 const FRESH = 30_000;
 
 const line = /** @type {HTMLElement} */ (document.querySelector('#drained'));
@@ -45,7 +45,7 @@ export function actionNotes({ actions = [] }) {
  */
 export async function showDrained(isWanted) {
     line.hidden = !isWanted;
-    if (!isWanted || performance.now() - asked < FRESH) {
+    if (!isWanted || performance.now() - asked < (line.textContent ? 0 : FRESH)) {
         return;
     }
     // No second request begins while this one is under way.

@@ -15,7 +15,7 @@ export function currentView() {
     if (page === 'incidents' && group) {
         return { page: 'incident', incident: group, since: parameters.get('since') ?? '', until: parameters.get('until') ?? '' };
     }
-    const names = ['group', 'label', 'state', 'text', 'maintenance', 'by', 'since', 'until', 'job', 'service', 'period', 'zone', 'objective', 'from', 'to', 'of', 'order', 'skip', 'sort', 'heat'];
+    const names = ['group', 'label', 'state', 'text', 'maintenance', 'by', 'since', 'until', 'job', 'service', 'period', 'zone', 'objective', 'from', 'to', 'of', 'order', 'skip', 'sort', 'heat', 'host', 'after'];
     const filters = Object.fromEntries(names.map((name) => [name, parameters.get(name) ?? '']));
     return { page: page || 'fleet', ...filters, isWall: parameters.has('wall') };
 }
@@ -30,7 +30,7 @@ function decoded(part) {
 }
 
 /** Returns the address of a view; that of the whole fleet without further properties. */
-export function addressOf({ page = 'fleet', group, target, label, state, text, maintenance, by, since, until, job, service, from, to, sort, heat, incident, isWall }) {
+export function addressOf({ page = 'fleet', group, target, label, state, text, maintenance, by, since, until, job, service, from, to, sort, heat, host, incident, isWall }) {
     if (incident) {
         return new URL(`incidents/${encodeURIComponent(incident)}`, ROOT);
     }
@@ -40,7 +40,7 @@ export function addressOf({ page = 'fleet', group, target, label, state, text, m
         return new URL(hasSlash ? `targets?${new URLSearchParams({ group, target })}` : ['targets', group, target].map(encodeURIComponent).join('/'), ROOT);
     }
     const address = new URL(page === 'fleet' ? '' : page, ROOT);
-    for (const [name, value] of Object.entries({ group, label, state, text, maintenance, by, since, until, job, service, from, to, sort, heat, wall: isWall && 'on' })) {
+    for (const [name, value] of Object.entries({ group, label, state, text, maintenance, by, since, until, job, service, from, to, sort, heat, host, wall: isWall && 'on' })) {
         if (value) {
             address.searchParams.set(name, value);
         }

@@ -5,10 +5,21 @@ const ROOT = new URL('api/v1/', document.baseURI);
 /** An answer that takes longer, in ms, is none. */
 const TIMEOUT = 10_000;
 
+/** Tells the monitor that its own page asks. Behind a proxy on plain HTTP, nothing else does. */
+const OWN_PAGE = { 'Heartprobe-Origin': location.origin };
+
 let current = new AbortController();
+
+/** Before the first answer, a browser may need the usual challenge to send its password. */
+let hasAnswered = false;
 
 /** The monitor has answered, but not what was asked for. Its `cause` is the status of the answer. */
 export class Problem extends Error {}
+
+/** Returns a refusal of the monitor for a form, without its advice for the command line. */
+export function withoutCommands(detail) {
+    return detail.split('; ').filter((clause, at) => at === 0 || !/(^| )--\w|run: heartprobe/.test(clause)).join('; ');
+}
 
 /** Returns the answer to a question such as `targets`, without those parameters that are empty. */
 export async function ask(path, parameters = {}) {
@@ -34,10 +45,10 @@ export async function askIfChanged(path, tag) {
  * @returns {Promise<any>}
  */
 export async function send(method, path, body) {
-    // Behind a proxy on plain HTTP, only this header tells the monitor that its own page asks.
-    const headers = { 'Content-Type': 'application/json', 'Heartprobe-Origin': location.origin };
+    const headers = { 'Content-Type': 'application/json', ...OWN_PAGE };
     const options = { method, headers, body: body && JSON.stringify(body), signal: AbortSignal.timeout(3 * TIMEOUT) };
-    return (await checked(await fetch(new URL(path, ROOT), options))).json();
+    const response = await checked(await fetch(new URL(path, ROOT), options));
+    return response.status === 204 ? null : response.json();
 }
 
 /** Ends all requests that are under way: nobody waits for their answers any more, and the monitor has less to do. */
@@ -55,7 +66,10 @@ async function request(path, parameters = {}) {
     }
     // The rest of an answer may be lost, too: its reader gets the signal as well.
     const signal = AbortSignal.any([current.signal, AbortSignal.timeout(TIMEOUT)]);
-    return checked(await fetch(url, { signal }));
+    const response = await checked(await fetch(url, { signal, headers: hasAnswered ? OWN_PAGE : {} }));
+    // Browsers remember a password for the folder of a path, and for all below it.
+    hasAnswered ||= path === 'monitor';
+    return response;
 }
 
 async function checked(response) {

@@ -44,12 +44,20 @@ export function warningsOf(monitor) {
     ].filter(Boolean);
 }
 
-/** Says that the monitor has not answered since then, so that nobody takes the page for the present. */
-export function showSilence(last) {
+/** Says why the page has had no news since then, so that nobody takes it for the present. */
+export function showSilence(last, error) {
     // Who has scrolled down sees it, too.
     document.body.classList.add('old');
-    const time = last ? ` since ${last.toLocaleTimeString(undefined, { hourCycle: 'h23' })}. What you see is from then` : '';
-    warn([[`The monitor does not answer${time}.`]]);
+    const time = last?.toLocaleTimeString(undefined, { hourCycle: 'h23' });
+    const refusal = {
+        401: 'The monitor no longer accepts your login. Reload the page to log in again',
+        403: `The monitor refuses this page: ${error.message}`,
+    }[error.cause];
+    if (refusal) {
+        warn([[`${refusal}.${time ? ` What you see is from ${time}.` : ''}`]]);
+    } else {
+        warn([[`The monitor does not answer${time ? ` since ${time}. What you see is from then` : ''}.`]]);
+    }
 }
 
 function warn(warnings) {

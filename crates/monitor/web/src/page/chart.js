@@ -18,9 +18,11 @@ export function chart(className, width, height, text, ...children) {
     return svg('svg', shape, ...children);
 }
 
-/** Returns what stands below a chart that ends now. */
-export function axis(begin) {
-    return element('p', { className: 'axis' }, element('span', {}, begin), element('span', {}, 'now'));
+/** Returns a chart that ends now, and its axis. The axis shows the text of a tapped bar, because a phone has no tooltips. */
+export function withAxis(drawn, begin) {
+    const tapped = element('span');
+    drawn.addEventListener('click', ({ target }) => (tapped.textContent = target === drawn ? '' : target.textContent));
+    return [drawn, element('p', { className: 'axis' }, element('span', {}, begin), tapped, element('span', {}, 'now'))];
 }
 
 /** Returns a bar with these classes, and a text that appears below the pointer. */

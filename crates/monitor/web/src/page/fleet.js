@@ -1,6 +1,6 @@
 // The state of every host: the answer of `/api/v1/states`.
 
-import { SHOWN_NOT_UP, STATES, WORST_FIRST } from './states.js';
+import { DOWN, SHOWN_NOT_UP, STATES, WORST_FIRST } from './states.js';
 
 const ZERO = '0'.charCodeAt();
 const IN_MAINTENANCE = 'a'.charCodeAt();
@@ -18,7 +18,7 @@ STATES.forEach((state, index) => {
     const badness = WORST_FIRST.length - WORST_FIRST.indexOf(state);
     // An old death must not hide a new one in the same cell.
     BADNESS[UNANNOUNCED + index] = 30 + badness;
-    BADNESS[ZERO + index] = (['dead', 'down', 'zombie'].includes(state) ? 20 : 10) + badness;
+    BADNESS[ZERO + index] = (DOWN.includes(state) ? 20 : 10) + badness;
     BADNESS[OLD + index] = 10 + badness;
     BADNESS[IN_MAINTENANCE + index] = badness;
     MEANINGS[ZERO + index] = { state, inMaintenance: false };
@@ -44,7 +44,8 @@ export class Group {
         this.hasUnannounced = counts.subarray(UNANNOUNCED, OLD).some(Boolean);
         this.hasOld = counts.subarray(OLD, IN_MAINTENANCE).some(Boolean);
         this.inMaintenance = counts.subarray(IN_MAINTENANCE).reduce((sum, count) => sum + count, 0);
-        this.downInMaintenance = ['dead', 'down', 'zombie'].reduce((sum, state) => sum + counts[IN_MAINTENANCE + STATES.indexOf(state)], 0);
+        this.downInMaintenance = DOWN.reduce((sum, state) => sum + counts[IN_MAINTENANCE + STATES.indexOf(state)], 0);
+        this.down = DOWN.reduce((sum, state) => sum + this.counts[state], 0);
         this.notUp = SHOWN_NOT_UP.reduce((sum, state) => sum + this.counts[state], 0);
     }
 

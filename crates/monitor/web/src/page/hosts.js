@@ -7,8 +7,8 @@ import { MEASURES, SPARKLINE, measureCells, measureHeaders, showMeasuredRows } f
 import { pagingSentence } from './paging.js';
 import { searchHosts, searchedSelector } from './search.js';
 import { withSlowness } from './slow.js';
-import { NOT_UP, hostMark, stateFilter, stateName } from './states.js';
-import { element, number, since, update, withAuthor } from './text.js';
+import { NOT_UP, WORST_FIRST, hostMark, stateFilter, stateName } from './states.js';
+import { element, isPhone, number, since, update, withAuthor } from './text.js';
 import { refreshUptimes, uptimeOf } from './uptime.js';
 
 /** How many are listed. */
@@ -56,8 +56,8 @@ export async function askHosts({ group, label, state, text, maintenance, sort },
     return { ...page, isTrouble, isWhole, hasUptimes: isSmall && !(group || label) };
 }
 
-function isExactMatch({ target }, { text }) {
-    return target.toLowerCase() === text.toLowerCase();
+function isExactMatch({ group, target }, { text }) {
+    return [target, `${group}/${target}`].some((name) => name.toLowerCase() === text.toLowerCase());
 }
 
 /** Returns the host that a search means: the only one with that name, or the only match. */
@@ -69,12 +69,11 @@ export async function findHost(view) {
 
 /** The rows of an outage are all alike, and would push the rest of the page out of reach. */
 function rowLimit({ isTrouble, isWhole, targets }, view) {
-    const isPhone = matchMedia('(max-width: 800px)').matches;
     const isLong = isTrouble || (isWhole && targets.length > SHORT);
     if (!isLong || view.isWall || location.href === unfolded) {
         return Infinity;
     }
-    return isPhone ? FOLDED.phone : isTrouble ? FOLDED.desktop : SHORT;
+    return isPhone() ? FOLDED.phone : isTrouble ? FOLDED.desktop : SHORT;
 }
 
 /**
@@ -105,8 +104,10 @@ function isDown({ state, maintenance }) {
 function sortByUrgency(targets) {
     const isEmpty = ({ pings, behind, address, target }) => pings?.answered === 0 && !behind && address?.includes(target);
     const isNetwork = targets.filter(isEmpty).length > Math.max(FEW, targets.length / 2);
-    const rank = (target) => (isNetwork && isEmpty(target) ? 3 : isDown(target) ? 0 : target.lossy || target.slow || target.actions?.length ? 1 : 2);
-    targets.sort((one, other) => rank(one) - rank(other) || one.behind - other.behind);
+    const isTroubled = ({ state, lossy, slow, flapping, actions }) => state === 'overloaded' || lossy || slow || flapping || actions?.length;
+    const rank = (target) => (isNetwork && isEmpty(target) ? 3 : isDown(target) ? 0 : isTroubled(target) ? 1 : 2);
+    const badness = (target) => (isDown(target) ? WORST_FIRST.indexOf(target.state) : 0);
+    targets.sort((one, other) => rank(one) - rank(other) || badness(one) - badness(other));
 }
 
 /** Lists these hosts. `excused`: how many hosts of the fleet are down in maintenance. */
@@ -128,10 +129,9 @@ export function showHosts(page, view, incidents, excused) {
     };
     const isFiltered = view.group || view.label || view.state || view.text || view.maintenance;
     const all = isFiltered ? element('a', { href: addressOf({ isWall: view.isWall }) }, 'show all') : '';
-    const services = view.text && targets.length === 0 ? [' ', element('a', { href: addressOf({ page: 'services', text: view.text }) }, 'search services')] : [];
     const label = targets.length > 0 && searchedSelector(view);
     const part = label ? [' ', element('a', { href: addressOf({ group: view.group, label }) }, 'open their view')] : [];
-    update(title, [[location.search + page.isTrouble + services.length + part.length, () => element('span', {}, heading(view, page.isTrouble), ...part, ' ', all, ...services)]]);
+    update(title, [[location.search + page.isTrouble + part.length, () => element('span', {}, heading(view, page.isTrouble), ...part, ' ', all)]]);
     update(head, [[location.search + page.hasUptimes, () => headers(view, page.hasUptimes)]]);
     head.parentElement.hidden = page.targets.length === 0;
     const signature = ({ group, target, state, behind, since, cause, flapping, lossy, loss, maintenance, paging, actions, rtt_seconds: rtt }) =>

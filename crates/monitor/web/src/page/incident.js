@@ -5,7 +5,7 @@ import { addressOf, selectorOf } from './address.js';
 import { ask } from './api.js';
 import { warningList, warningsOf } from './banners.js';
 import { askGraph, graphSection } from './incident-graph.js';
-import { incidentLink, severityMark, subjectOf, symptom } from './incidents.js';
+import { incidentLink, notifiedText, severityMark, silenceText, subjectOf, symptom } from './incidents.js';
 import { servingList } from './serving.js';
 import { smokeSignature } from './smoke.js';
 import { shownState, stateMark } from './states.js';
@@ -35,7 +35,7 @@ export async function load(view, _fleet, monitor) {
  */
 export function show({ incident, smoke }, _view, monitor) {
     const { members, timeline, serving, silences, ...report } = incident;
-    const canBeSilenced = isDown(incident);
+    const canBeSilenced = !incident.until && !incident.silenced && !incident.ended_silence;
     const warnings = warningsOf(monitor);
     showParts(page, [
         [incident.scope, () => element('h1', {}, subjectOf(incident))],
@@ -46,21 +46,9 @@ export function show({ incident, smoke }, _view, monitor) {
         [warnings, () => warningList(warnings)],
         [report, () => list(facts(incident))],
         [smokeSignature(smoke), () => graphSection(smoke, Math.min(1000, page.clientWidth))],
-        [[timeline, incident.actions, incident.ended], () => table('Timeline', ['Time', 'Event'], course(incident))],
+        [[timeline, incident.actions, incident.ended, incident.silenced, incident.ended_silence], () => table('Timeline', ['Time', 'Event'], course(incident))],
         [members, () => table(membersTitle(incident), ['State now', 'Host', 'Why'], members.map(memberRow))],
     ]);
-}
-
-/**
- * Returns whether an incident has hosts that are down, which a silence can wait for.
- * @param {object} incident
- * @returns {boolean}
- */
-function isDown({ kind, rule, members, selector, until }) {
-    const isOutage = ['down', 'zombie', 'service'].includes(kind) && rule !== 'restarts';
-    const isGroup = selector.length === 1 && selector[0][0] === 'group';
-    // A group below its `min_up` can still have working hosts.
-    return !until && isOutage && (members.length > 0 || isGroup && rule !== 'min_up');
 }
 
 /**
@@ -69,7 +57,8 @@ function isDown({ kind, rule, members, selector, until }) {
  */
 function silenceLine(window) {
     const hosts = window.targets === 1 ? '1 host is' : `${number(window.targets)} hosts are`;
-    return element('p', { className: 'buttons silence' }, element('span', {}, `${hosts} silenced: ${withAuthor(window.reason, window.author)}.`), endButton(window));
+    const text = window.silence ? silenceText(window) : `${hosts} in maintenance: ${withAuthor(window.reason, window.author)}`;
+    return element('p', { className: 'buttons silence' }, element('span', {}, `${text[0].toUpperCase()}${text.slice(1)}.`), endButton(window));
 }
 
 /**
@@ -88,6 +77,7 @@ function facts(incident) {
     const hosts = addressOf(isGroup ? { group: selector[0][1], state, sort } : { label, state, sort });
     return [
         ['First step', incident.first_step],
+        ['Notified', notifiedText(incident)],
         ['Tried', incident.tried && actionSentence(incident.tried)],
         ['Rule', incident.reason && `${incident.rule}: ${incident.reason}`],
         ['Since', since(incident)],
@@ -108,16 +98,20 @@ function facts(incident) {
  * @param {object} incident
  * @returns {(string | HTMLElement)[][]}
  */
-function course({ since: began, timeline, actions, ended, rule, withdrawn, continued, onset, ending }) {
+function course({ since: began, timeline, actions, ended, until, successors, rule, withdrawn, continued, onset, ending, silenced, ended_silence: endedSilence }) {
     const noticed = ending === 'usual' ? 'the new delay now counts as usual' : 'recovery noticed';
     const recovered = ending ? noticed : 'recovered';
-    const over = continued ? 'continued in another incident' : recovered;
+    // The end of an outage leaves out the hosts that stay down.
+    const isMoved = (step) => continued || successors.length > 0 && until < step.time;
+    const over = (step) => (isMoved(step) ? 'continued in another incident' : recovered);
     const first = onset === 'noticed' ? 'noticed' : 'first symptom';
-    const none = withdrawn > 0 ? 'none affected; hosts were removed or are in maintenance' : over;
+    const none = (step) => (step.withdrawn || withdrawn > 0 ? 'none affected; hosts were removed or are in maintenance' : over(step));
     const what = rule === 'restarts' ? 'restarted' : 'affected';
-    const size = ({ affected }, at) => (affected === 0 ? none : `${at === 0 ? 'opened: ' : ''}${number(affected)} ${what}`);
+    const size = (step, at) => (step.affected === 0 ? none(step) : `${at === 0 ? 'opened: ' : ''}${number(step.affected)} ${what}`);
     const sizes = timeline.map((step, at) => [step.time, size(step, at)]);
-    const rows = [[began, first], ...sizes, ...actions.map(({ time, text }) => [time, text]), [ended, 'closed']].filter(([time]) => time);
+    const silence = silenced ?? endedSilence;
+    const silences = silence ? [[silence.since, silenceText(silence)], [silence.until, 'the silence was ended']] : [];
+    const rows = [[began, first], ...silences, ...sizes, ...actions.map(({ time, text }) => [time, text]), [ended, 'closed']].filter(([time]) => time);
     rows.sort(([one], [other]) => Date.parse(one) - Date.parse(other));
     return rows.map(([time, event]) => [since({ since: time }), event]);
 }

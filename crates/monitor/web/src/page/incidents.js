@@ -4,11 +4,11 @@ import { actionSentence } from './action-notes.js';
 import { addressOf } from './address.js';
 import { ask } from './api.js';
 import { table } from './table.js';
-import { duration, element, number, showParts, since, update } from './text.js';
-import { summaryIn } from './time-zone.js';
+import { duration, element, isPhone, number, showParts, since, update } from './text.js';
+import { clockTime, summaryIn } from './time-zone.js';
 
-/** How many new incidents have a headline, and how many older ones follow them. */
-const HEADLINES = { new: 10, older: 3 };
+/** How many incidents have a headline, and how many silenced ones follow them. */
+const HEADLINES = { desktop: 10, phone: 3, silenced: 3 };
 
 /** How many incidents the list has. */
 const LISTED = 500;
@@ -21,7 +21,7 @@ const TIME = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric'
 const [headlines, page] = ['#headlines', '#page'].map((selector) => document.querySelector(selector));
 
 /** @typedef {{ id: string, kind: string, scope: string, severity: string, affected: number, peak: number, total: number, cause: string,
- *     withdrawn: number,
+ *     withdrawn: number, silenced?: { author: ?string, reason: string, since: string },
  *     measurement: ?string, summary: string, labels: Record<string, string>, since: string, until: ?string, ended: ?string,
  *     subject?: string, lasting_summary?: string, tried?: { text: string, last: string, repeated: boolean } }} Incident */
 
@@ -30,15 +30,46 @@ const [headlines, page] = ['#headlines', '#page'].map((selector) => document.que
  * @param {Incident} incident
  * @returns {HTMLElement}
  */
-export function severityMark({ severity, until, ended, withdrawn, continued, ending }) {
+export function severityMark({ severity, until, ended, withdrawn, continued, ending, silenced }) {
+    if (silenced && !until) {
+        return element('span', { className: 'state unknown' }, 'silenced');
+    }
     if (until && (withdrawn > 0 || continued)) {
-        return element('span', { className: 'state unknown' }, withdrawn > 0 ? 'silenced' : 'continued');
+        return element('span', { className: 'state unknown' }, withdrawn > 0 ? 'not recovered' : 'continued');
     }
     if (until && ending === 'usual') {
         return element('span', { className: 'state unknown' }, 'now usual');
     }
     const colour = until ? 'up' : { critical: 'dead', warning: 'overloaded', info: 'unknown' }[severity];
     return element('span', { className: `state ${colour}` }, ended ? 'ended' : until ? 'recovered' : severity);
+}
+
+/**
+ * Returns a text such as `silenced by ann: no power`.
+ * @param {{ author: ?string, reason: string }} silence
+ * @returns {string}
+ */
+export function silenceText({ author, reason }) {
+    return `silenced${author ? ` by ${author}` : ''}${reason ? `: ${reason}` : ''}`;
+}
+
+/**
+ * Returns a text such as `pager at 03:12, chat failed at 03:12`. The commands have the same words.
+ * @param {{ notified: { opened: string, messages: { rule: string, state: string, time: ?string }[] } }} incident
+ * @returns {string}
+ */
+export function notifiedText({ notified: { opened, messages } }) {
+    const text = ({ rule, state, time }) => `${rule}${state === 'delivered' ? '' : ` ${state}`}${time ? ` at ${clockTime(time)}` : ''}`;
+    return messages.map(text).join(', ') || `opened at ${clockTime(opened)}, no message recorded`;
+}
+
+/**
+ * Returns the symptom for a list, with the silence.
+ * @param {Incident} incident
+ * @returns {string}
+ */
+function listedSymptom(incident) {
+    return incident.silenced ? `${symptom(incident)}; ${silenceText(incident.silenced)}` : symptom(incident);
 }
 
 /**
@@ -99,28 +130,29 @@ export function incidentLink(incident) {
 /**
  * Asks for the open incidents of a view.
  * @param {{ group: string }} view
- * @returns {Promise<{ incidents: Incident[], new_incidents: number }>}
+ * @returns {Promise<{ incidents: Incident[] }>}
  */
 export function askHeadlines({ group }) {
     return ask('incidents', { group, limit: LISTED });
 }
 
 /**
- * Shows the new incidents, and a few older ones below them. The monitor has sorted them so.
- * @param {{ incidents: Incident[], new_incidents: number, elsewhere: number }} answer
+ * Shows the worst incidents, and a few silenced ones below them. The monitor has sorted them so.
+ * @param {{ incidents: Incident[], elsewhere: number }} answer
  */
-export function showHeadlines({ incidents, new_incidents: newCount, elsewhere }) {
+export function showHeadlines({ incidents, elsewhere }) {
     const attempts = ({ tried }) => (tried ? [' ', element('span', { className: 'action' }, actionSentence(tried))] : []);
-    const item = (className) => (incident) => [
-        [incident.id, incident.affected, incident.summary, incident.tried?.text, incident.tried?.last, className].join(),
-        () => element('li', { className }, severityMark(incident), element('span', {}, incidentLink(incident), ' ', symptom(incident), ...attempts(incident)), since(incident)),
+    const item = (incident) => [
+        [incident.id, incident.affected, incident.summary, incident.tried?.text, incident.tried?.last, incident.silenced?.since, incident.until].join(),
+        () => element('li', { className: incident.until || incident.silenced ? 'quiet' : '' }, severityMark(incident), element('span', {}, incidentLink(incident), ' ', listedSymptom(incident), ...attempts(incident)), since(incident)),
     ];
-    const items = [
-        ...incidents.slice(0, Math.min(newCount, HEADLINES.new)).map(item('')),
-        ...incidents.slice(newCount, newCount + HEADLINES.older).map(item('older')),
-    ];
+    const unsilenced = incidents.filter(({ silenced }) => !silenced);
+    const most = isPhone() ? HEADLINES.phone : HEADLINES.desktop;
+    const items = [...unsilenced.slice(0, most), ...incidents.filter(({ silenced }) => silenced).slice(0, HEADLINES.silenced)].map(item);
     const more = incidents.length - items.length;
-    const text = [more > 0 && `${number(more)} more open`, elsewhere > 0 && `${number(elsewhere)} open elsewhere`].filter(Boolean).join(', ');
+    const critical = unsilenced.slice(most).filter(({ severity, until }) => severity === 'critical' && !until).length;
+    const hidden = `${number(more)} more open${critical > 0 ? ` (${number(critical)} critical)` : ''}`;
+    const text = [more > 0 && hidden, elsewhere > 0 && `${number(elsewhere)} open elsewhere`].filter(Boolean).join(', ');
     if (text) {
         items.push([text, () => element('li', { className: 'more' }, element('a', { href: addressOf({ page: 'incidents' }) }, text))]);
     }
@@ -148,9 +180,9 @@ export function show({ incidents, next, missing }, view) {
     const row = (incident) => {
         const began = new Date(incident.since);
         const lasted = incident.until ? duration((new Date(incident.until) - began) / 1000) + breaks(incident) : '';
-        return [severityMark(incident), incidentLink(incident), symptom(incident), (incident.onset === 'noticed' ? 'noticed at ' : '') + TIME.format(began), lasted];
+        return [severityMark(incident), incidentLink(incident), listedSymptom(incident), (incident.onset === 'noticed' ? 'noticed at ' : '') + TIME.format(began), notifiedText(incident), lasted];
     };
-    const list = (title, wanted) => [wanted, () => table(title, ['Status', 'Scope', 'What', 'Began', 'Lasted'], wanted.map(row))];
+    const list = (title, wanted) => [wanted, () => table(title, ['Status', 'Scope', 'What', 'Began', 'Notified', 'Lasted'], wanted.map(row))];
     const extent = incidents.length === 0 ? 'No incident in this period.' : next ? `These are the newest ${LISTED}.` : '';
     const note = missing ? `Note: ${missing}.` : extent;
     showParts(page, [

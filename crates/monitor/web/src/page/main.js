@@ -4,6 +4,7 @@ import { addressOf, currentView, followAddress, go } from './address.js';
 import { Problem, abandon, ask, askIfChanged } from './api.js';
 import { showBanners, showSilence } from './banners.js';
 import * as cluster from './cluster.js';
+import * as events from './event-list.js';
 import { clearFailures, drawPart } from './failures.js';
 import * as features from './features.js';
 import { Group } from './fleet.js';
@@ -24,7 +25,7 @@ import { setRights } from './window-form.js';
 import { setTopology } from './zones.js';
 
 /** Each has a function `load`, which asks for what a view needs, and `show`, which shows it. */
-const PAGES = { fleet: overview, targets: target, incident, incidents, services, maintenance, monitor, cluster, ...features };
+const PAGES = { fleet: overview, targets: target, incident, incidents, events, services, maintenance, monitor, cluster, ...features };
 
 /** Those that list a part of the fleet, such as a group. */
 const LISTS = ['fleet', 'services'];
@@ -101,8 +102,8 @@ async function loadStates(monitor) {
 }
 
 function show(answers) {
-    if (!answers) {
-        showSilence(answered);
+    if (!Array.isArray(answers)) {
+        showSilence(answered, answers);
         return;
     }
     answered = new Date();
@@ -126,9 +127,8 @@ function showFleet() {
     if (fleetVersion === null) {
         return;
     }
-    const dead = groups.reduce((sum, group) => sum + group.counts.dead, 0);
-    const behind = groups.reduce((sum, group) => sum + group.counts.down, 0);
-    document.title = `${view.target ?? (behind ? `${dead + behind} down` : dead ? `${dead} dead` : 'heartprobe')} · ${location.host}`;
+    const down = groups.reduce((sum, group) => sum + group.down, 0);
+    document.title = `${view.target ?? (down > 0 ? `${down} down` : 'heartprobe')} · ${location.host}`;
     if (view.page === 'fleet') {
         drawPart('the states of hosts', () => overview.showGroups(groups, view));
     }
@@ -142,7 +142,6 @@ function showView() {
     if (search.value.trim() !== (view.text ?? '')) {
         search.value = view.text ?? '';
     }
-    search.placeholder = view.page === 'services' ? 'Search services' : 'Search hosts or labels';
     fleet.hidden = view.page !== 'fleet';
     fleet.classList.toggle('searched', Boolean(view.text));
     page.hidden = !fleet.hidden;
@@ -159,7 +158,7 @@ function showView() {
 }
 
 search.addEventListener('input', () => {
-    const others = LISTS.includes(view.page) ? view : {};
+    const others = view.page === 'fleet' ? view : {};
     // Back leads to where the search began.
     go(addressOf({ ...others, text: search.value.trim() }), Boolean(view.text));
 });

@@ -20,7 +20,7 @@ const COLUMNS = ['Hosts', 'Targets', 'From', 'Until', 'Repeats', 'Reason', 'Id',
 const page = document.querySelector('#page');
 
 /** @typedef {{ id: string, hosts: string, targets: number, first: { group: string, target: string }[], since: string, until: string,
- *     until_up: boolean, reason: string, author: ?string, planned: boolean, cron: ?string, time_zone: ?string }} Window */
+ *     until_up: boolean, silence: boolean, reason: string, author: ?string, planned: boolean, configured: boolean, cron: ?string, time_zone: ?string }} Window */
 
 /**
  * Asks for all windows.
@@ -52,7 +52,9 @@ export function show(windows) {
 function row(window) {
     const { id, hosts, targets, covers, first, since, until, until_up: untilUp, reason, author, cron, time_zone: zone } = window;
     const incident = /^incident (\w+)$/.exec(hosts)?.[1];
-    const address = addressOf(targets === 1 ? first[0] : { incident, label: hosts, maintenance: untilUp && 'true' });
+    const others = targets === 1 ? first[0] : { incident, label: hosts, maintenance: untilUp && 'true' };
+    const address = addressOf(window.silence ? { incident } : others);
     const [from, to] = [since, until].map((time) => element('time', { dateTime: time, title: time }, TIME.format(new Date(time))));
-    return [targets === 0 ? hosts : element('a', { href: address }, hosts), covers ?? number(targets), from, untilUp ? (incident ? 'it recovers' : 'each host is up') : to, cron ? `${cron} (${zone})` : '', withAuthor(reason, author), id, endButton(window)];
+    const action = window.planned && window.configured ? 'in the configuration' : endButton(window);
+    return [targets === 0 && !window.silence ? hosts : element('a', { href: address }, hosts), covers ?? number(targets), from, untilUp ? (window.silence ? 'it recovers' : 'each host is up') : to, cron ? `${cron} (${zone})` : '', withAuthor(reason, author), id, action];
 }

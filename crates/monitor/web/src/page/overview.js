@@ -6,7 +6,10 @@ import { askChanges, showChanges } from './changes.js';
 import { askCommon, showCommon } from './common.js';
 import { showCounts } from './counts.js';
 import { delayReader, figureTexts, showDelays } from './delays.js';
+import { showDown } from './down.js';
 import { answerOf, drawPart } from './failures.js';
+import * as features from './features.js';
+import { askFound, showFound } from './found.js';
 import { askHosts, showHosts } from './hosts.js';
 import { askHeadlines, showHeadlines } from './incidents.js';
 import { showMap } from './map.js';
@@ -43,7 +46,7 @@ export async function load(view, _, monitor) {
     const ofGroups = view.group && !view.label ? askFleetDelays({}) : delays;
     // The usual range depends on the monitor.
     const [smoke, grid, sites] = [askSmoke, askGrid, askSites].map((askFor) => monitor.then(() => askFor(view)));
-    const results = await Promise.allSettled([hosts, askCommon(view), askChanges(view), askHeadlines(view), zones, smoke, grid, delays, ofGroups, sites]);
+    const results = await Promise.allSettled([hosts, askCommon(view), askChanges(view), askHeadlines(view), zones, smoke, grid, delays, ofGroups, askFound(view, Object.values(features)), sites]);
     // A mistake in the address concerns the whole view.
     const refusal = results.find(({ reason }) => [400, 404].includes(reason?.cause));
     if (refusal) {
@@ -53,13 +56,17 @@ export async function load(view, _, monitor) {
 }
 
 /** Shows the lists. Each part fails only with its own request. */
-export function show([hosts, common, changes, incidents, zones, smoke, grid, delays, ofGroups], view) {
+export function show([hosts, common, changes, incidents, zones, smoke, grid, delays, ofGroups, found], view) {
     const report = smoke.value?.report;
     const zone = view.label && report?.scope ? zoneNamed(report.scope) : [];
     const open = incidents.value?.incidents ?? [];
     const width = counts.parentElement.clientWidth;
     drawPart('the heading', () => showPlace(view, zone));
-    drawPart('the incidents', () => showHeadlines(incidentsIn(answerOf(incidents), zone, report?.incidents ?? [])));
+    const here = (answer) => incidentsIn(answer, zone, report?.incidents ?? []);
+    const parts = view.label ? (zones.value ?? []) : listed.filter(({ name }) => !view.group || name === view.group);
+    const isFiltered = view.state || view.text || view.maintenance;
+    drawPart('what is down', () => showDown(isFiltered ? [] : parts, hosts.value?.targets ?? [], here({ incidents: open }).incidents[0]));
+    drawPart('the incidents', () => showHeadlines(here(answerOf(incidents))));
     showDrained(!(view.group || view.label));
     drawPart('the map', () => {
         showArrangements(view);
@@ -70,13 +77,14 @@ export function show([hosts, common, changes, incidents, zones, smoke, grid, del
     drawPart('the graph', () => update(graph, [[smokeSignature(answerOf(smoke)), () => smokeSection(smoke.value, width)]]));
     drawPart('the small graphs', () => update(graphs, [[gridSignature(answerOf(grid)), () => gridSection(grid.value, width)]]));
     drawPart('the hosts', () => showHosts(answerOf(hosts), view, open, downInMaintenance(listed)));
+    drawPart('the matches', () => showFound(view, listed, hosts.value?.targets ?? [], answerOf(found)));
     drawPart('the delays', () => showDelays(answerOf(delays), hosts.value?.isTrouble));
     drawPart('the groups', () => {
         figures = new Map(answerOf(ofGroups).groups.map((group) => [group.group, group]));
         listGroups(listed, view);
     });
     drawPart('the common labels', () => showCommon(answerOf(common)));
-    drawPart('the changes', () => showChanges(answerOf(changes)));
+    drawPart('the changes', () => showChanges(answerOf(changes), view));
 }
 
 /** Shows the states of all hosts: as numbers, as a map, and by group. */

@@ -1,6 +1,6 @@
 // The last pings of a host: which were answered, and how long the answers took.
 
-import { axis, bar, chart } from './chart.js';
+import { bar, chart, withAxis } from './chart.js';
 import { delayText } from './measures.js';
 import { stateMark } from './states.js';
 import { duration, element, number } from './text.js';
@@ -50,7 +50,6 @@ export function pings(host) {
         element('h2', {}, 'Last pings'),
         element('p', {}, `${text}.${overdueSentence(host)}`),
         element('p', { className: 'axis' }, element('span', {}, scale), element('span', {}, ...results)),
-        chart('beats', KEPT, 1, text, ...marks.map(beat)),
-        axis(`${duration(KEPT * interval)} ago`),
+        ...withAxis(chart('beats', KEPT, 1, text, ...marks.map(beat)), `${duration(KEPT * interval)} ago`),
     );
 }

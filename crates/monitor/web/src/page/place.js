@@ -19,7 +19,7 @@ export function showPlace({ group, label, since, until, isWall }, zone) {
         const name = zone.at(-1)?.join(' ') ?? [group && `group ${group}`, label].filter(Boolean).join(' with ');
         const links = [link('Fleet', ''), ...above].flatMap((one) => [one, ' › ']);
         const hosts = [group && selectorOf('group', group), label].filter(Boolean).join();
-        const report = element('a', { href: addressOf({ page: 'report', group, label }) }, 'Availability report');
+        const report = element('a', { href: addressOf({ page: 'report', group, label, since, until }) }, 'Availability report');
         const actions = element('p', { className: 'buttons' }, maintenanceButton(hosts, name), report);
         return element('div', {}, element('nav', { ariaLabel: 'Larger parts of the fleet' }, ...links), element('h1', {}, name), actions);
     };
@@ -28,16 +28,16 @@ export function showPlace({ group, label, since, until, isWall }, zone) {
 
 /**
  * Returns the open incidents of a zone, and how many others there are.
- * @param {{ incidents: import('./incidents.js').Incident[], new_incidents: number }} answer
+ * @param {{ incidents: import('./incidents.js').Incident[] }} answer
  * @param {string[][]} zone
  * @param {{ id: string }[]} marked The incidents in its graph. Only the monitor knows which of the wider ones have hosts here.
- * @returns {{ incidents: import('./incidents.js').Incident[], new_incidents: number, elsewhere: number }}
+ * @returns {{ incidents: import('./incidents.js').Incident[], elsewhere: number }}
  */
-export function incidentsIn({ incidents, new_incidents: newCount }, zone, marked) {
+export function incidentsIn({ incidents }, zone, marked) {
     const isHere = ({ id, labels, mesh, scope }) =>
         zone.every(([name, value]) => labels[name] === value) ||
         marked.some((incident) => incident.id === id) ||
         (mesh && zone.some((part) => scope.includes(part.join('='))));
     const here = incidents.filter(isHere);
-    return { incidents: here, new_incidents: incidents.slice(0, newCount).filter(isHere).length, elsewhere: incidents.length - here.length };
+    return { incidents: here, elsewhere: incidents.length - here.length };
 }

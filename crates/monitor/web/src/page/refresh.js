@@ -12,7 +12,7 @@ const REST = 20;
 const MOST_CHANGES = 200;
 
 /**
- * Calls `load` again and again, and `show` with what it returns, or with `null` when it fails. `isSteady` tells whether only events
+ * Calls `load` again and again, and `show` with what it returns, or with its error. `isSteady` tells whether only events
  * change what is shown. Returns a function that loads at once: of several calls at a time, only the last one shows something.
  */
 export function refresh(load, show, isSteady) {
@@ -37,7 +37,7 @@ export function refresh(load, show, isSteady) {
         turn += 1;
         const thisTurn = turn;
         const began = performance.now();
-        const answer = await load().catch(() => null);
+        const answer = await load().catch((error) => error);
         if (turn === thisTurn) {
             restUntil = performance.now() + Math.min(REST * (performance.now() - began), WAIT.followed);
             timer = setTimeout(look, wait());

@@ -13,10 +13,10 @@ const LISTED = 200;
 
 const page = document.querySelector('#page');
 
-/** Asks for the services of a view, without states, a name or a text for those that are not up, and for the numbers of each name. */
-export function load({ group, service, state, text }) {
-    const listed = ask('services', { group, name: service, text, state: state || (service || text ? '' : NOT_UP.join()), limit: LISTED });
-    return Promise.all([listed, ask('services/names', { group, name: service, text: service ? '' : text, limit: LISTED })]);
+/** Asks for the services of a view, without states or a name for those that are not up, and for the numbers of each name. */
+export function load({ group, service, state }) {
+    const listed = ask('services', { group, name: service, state: state || (service ? '' : NOT_UP.join()), limit: LISTED });
+    return Promise.all([listed, ask('services/names', { group, name: service, limit: LISTED })]);
 }
 
 /** Shows what was answered. */
@@ -24,12 +24,12 @@ export function show([{ services, next }, names], view) {
     const counts = () => {
         const list = element('nav', { className: 'counts', ariaLabel: 'Services by state' });
         showCounts(list, (state) => names.states[state] ?? 0, view);
-        return view.text ? element('div') : list;
+        return list;
     };
-    const isFiltered = view.group || view.service || view.state || view.text;
+    const isFiltered = view.group || view.service || view.state;
     const all = isFiltered ? element('a', { href: addressOf({ page: view.page }) }, 'show all') : '';
-    const title = [view.service ? `Service ${view.service}` : 'Services', view.group && `in ${view.group}`, view.text && `with “${view.text}”`].filter(Boolean).join(' ');
-    const listed = view.state || (view.text ? 'Found' : view.service ? 'Hosts' : 'Not up');
+    const title = [view.service ? `Service ${view.service}` : 'Services', view.group && `in ${view.group}`].filter(Boolean).join(' ');
+    const listed = view.state || (view.service ? 'Hosts' : 'Not up');
     const none = isFiltered ? 'None.' : names.services.length === 0 ? 'No service sends heartbeats to this monitor.' : 'No service is down.';
     const more = next ? `These are the ${view.service ? 'first' : 'newest'} ${number(LISTED)}.` : '';
     const rows = () => services.map((service) => [element('span', {}, serviceMark(service), ...actionNotes(service)), name(service, view), host(service, view), since(service), why(service)]);
@@ -44,11 +44,12 @@ export function show([{ services, next }, names], view) {
     ]);
 }
 
-function summaryRow({ service, hosts, up, reasons }, view) {
+function summaryRow({ service, hosts, up, hosts_down: down, reasons }, view) {
     const worst = WORST_FIRST.find((state) => reasons.some((reason) => reason.state === state)) ?? 'up';
     const causes = reasons.map((reason) => `${number(reason.hosts)} ${reason.state}: ${serviceCause(service, reason.cause)}`);
+    const dead = down > 0 ? [`${number(down)} ${down === 1 ? 'host is' : 'hosts are'} down`] : [];
     const report = element('a', { href: addressOf({ page: 'report', group: view.group, service }) }, 'availability');
-    return [stateMark(worst, `${number(up)} of ${number(hosts)} up`), name({ service }, view), causes.join('; '), report];
+    return [stateMark(worst, `${number(up)} of ${number(hosts)} up`), name({ service }, view), [...dead, ...causes].join('; '), report];
 }
 
 function name({ service }, { group }) {

@@ -1,10 +1,10 @@
 // What is wrong now in a row of the front screen. Its graph is up to a minute behind.
 
 import { subjectOf } from './incidents.js';
-import { SHOWN_NOT_UP, shownState } from './states.js';
+import { DOWN, SHOWN_NOT_UP, shownState } from './states.js';
 import { number } from './text.js';
 
-/** @typedef {{ name: string, labels?: string[][], hosts: Uint8Array, counts: Record<string, number>, notUp: number, inMaintenance: number }} Part A group or a zone. */
+/** @typedef {{ name: string, labels?: string[][], hosts: Uint8Array, down: number, notUp: number, inMaintenance: number }} Part A group or a zone. */
 /** @typedef {{ group: string, target: string, state: string, behind: boolean, maintenance: ?string }} Host */
 /** @typedef {{ zones: Part[], groups: Part[], hosts: Host[], incidents: import('./incidents.js').Incident[] }} Present */
 
@@ -40,11 +40,11 @@ function countHosts({ zone: [site], group, target }, { zones, groups, hosts }) {
     if (target) {
         const host = hosts.find((one) => one.group === group && one.target === target);
         const state = host?.maintenance === null ? shownState(host) : '';
-        return [Number(['dead', 'down'].includes(state)), Number(SHOWN_NOT_UP.includes(state)), 1];
+        return [Number(DOWN.includes(state)), Number(SHOWN_NOT_UP.includes(state)), 1];
     }
     const parts = site ? zones.filter(({ labels }) => labels?.[0]?.[1] === site[1]) : groups.filter(({ name }) => name === group);
     return parts.reduce(
-        ([down, notUp, total], part) => [down + part.counts.dead + part.counts.down, notUp + part.notUp, total + part.hosts.length - part.inMaintenance],
+        ([down, notUp, total], part) => [down + part.down, notUp + part.notUp, total + part.hosts.length - part.inMaintenance],
         [0, 0, 0],
     );
 }

@@ -212,13 +212,12 @@ function moment({ steps }, { step_seconds: seconds, until }) {
  * @param {Graph} graph
  * @returns {string[]}
  */
-function overall({ steps, loss, down }) {
-    const medians = steps.flatMap((step) => step.rtt_seconds?.[2] ?? []);
-    const [low, high] = [Math.min, Math.max].map((end) => recordedMillis(end(...medians)));
+function overall({ steps, loss, down, lowest_median_seconds: lowest, highest_median_seconds: highest }) {
+    const [low, high] = [lowest, highest].map((seconds) => recordedMillis(seconds ?? 0));
     return [
         'whole graph',
-        medians.length === 0 ? 'no reply' : low === high ? low : `${low.replace(' ms', '')} to ${high}`,
-        medians.length === 0 ? '–' : lossText(loss),
+        highest === null ? 'no reply' : low === high ? low : `${low.replace(' ms', '')} to ${high}`,
+        highest === null ? '–' : lossText(loss),
         isObserved({ steps }) ? uptimeText(1 - down) : '–',
     ];
 }

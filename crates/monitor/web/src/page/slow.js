@@ -7,7 +7,7 @@ import { milliseconds } from './text.js';
  *     rtt_seconds: ?number, usual_rtt_seconds: ?number, slow?: { since: string } }} Host
  */
 
-/** An incident's scope can have healthy hosts. A rise below this factor, or this many seconds, is noise. */
+/** An incident outlasts the delay, and its scope can have healthy hosts. A rise below this factor, or this many seconds, is noise. */
 const MIN_RISE = { factor: 1.1, seconds: 0.001 };
 
 /**
@@ -18,17 +18,16 @@ const MIN_RISE = { factor: 1.1, seconds: 0.001 };
  */
 export function withSlowness(host, incidents) {
     const { group, target, state, rtt_seconds: rtt, usual_rtt_seconds: usual } = host;
-    if (state !== 'up' || !rtt || !usual) {
+    if (state !== 'up' || !rtt || !usual || rtt <= Math.max(usual * MIN_RISE.factor, usual + MIN_RISE.seconds)) {
         return host;
     }
     /** @type {Record<string, string>} */
     const own = { ...host.labels, group, target };
-    const hasRisen = rtt > Math.max(usual * MIN_RISE.factor, usual + MIN_RISE.seconds);
     const incident = incidents
         .filter(({ kind, until }) => kind === 'slow' && !until)
         .find(({ scope, labels }) =>
             scope.startsWith('target=')
                 ? scope === `target=${group}/${target}`
-                : hasRisen && Object.entries(labels).every(([name, value]) => own[name] === value));
+                : Object.entries(labels).every(([name, value]) => own[name] === value));
     return incident ? { ...host, slow: { since: incident.since }, cause: `${milliseconds(rtt)}, usually ${milliseconds(usual).replace(' ms', '')}` } : host;
 }

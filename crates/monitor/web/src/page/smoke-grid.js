@@ -16,7 +16,7 @@ const GAP = 16;
 
 const ORDERS = { worst: 'worst first', changed: 'delay changed', slowest: 'slowest first' };
 
-/** @typedef {{ group: ?string, target: ?string, zone: string[][], requests: boolean, down: number, loss: number, highest_median_seconds: ?number,
+/** @typedef {import('./smoke-plot.js').Figures & { group: ?string, target: ?string, zone: string[][], requests: boolean,
  *     steps: import('./smoke-plot.js').Step[] }} Graph */
 /** @typedef {{ of: 'hosts' | 'zones', hosts: number, zones: number, ranked: number, damage: ?string, since: string, until: string,
  *     step_seconds: number, graphs: Graph[] }} Overview */

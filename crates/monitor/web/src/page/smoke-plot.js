@@ -2,7 +2,7 @@
 
 import { addressOf } from './address.js';
 import { svg } from './chart.js';
-import { quantile, rttScale } from './smoke-scale.js';
+import { rttScale } from './smoke-scale.js';
 import { element } from './text.js';
 import { markedTime } from './time-range.js';
 import { summaryIn } from './time-zone.js';
@@ -22,9 +22,6 @@ const PADDING = 6;
 /** Measures labels, in the font that the style sheet gives them. */
 const RULER = Object.assign(new OffscreenCanvas(1, 1).getContext('2d'), { font: '11px system-ui, sans-serif' });
 
-/** Steps that are narrower than this are drawn together. */
-const COLUMN = 2;
-
 /** The distances between the labels of the time axis, in minutes. */
 const TICKS = [1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720, 1_440, 2_880, 10_080, 43_200, 86_400, 129_600];
 
@@ -32,6 +29,16 @@ const CLOCK = new Intl.DateTimeFormat(undefined, { hour: '2-digit', minute: '2-d
 const DATE = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric' });
 
 /** @typedef {{ time: string, rtt_seconds: ?number[], loss: ?number, down: number, observed: number, maintenance: boolean }} Step */
+/** @typedef {{ figure_step_seconds: number, median_seconds: ?number, lowest_median_seconds: ?number, highest_median_seconds: ?number, loss: number,
+ *     highest_loss: number, down: number }} Figures What the monitor says about a whole graph. */
+
+/** @type {Record<number, { name: string, text: string }>} What the API and people call the steps, by their seconds. */
+export const STEPS = {
+    60: { name: '1m', text: 'minute' },
+    900: { name: '15m', text: '15 minutes' },
+    3_600: { name: '1h', text: 'hour' },
+    43_200: { name: '12h', text: '12 hours' },
+};
 
 /** @type {(seconds: number) => string} */
 export const millis = (seconds) => `${Number((1e3 * seconds).toPrecision(3))} ms`;
@@ -67,15 +74,18 @@ export function hasMeasurements({ steps }) {
  * @param {{ scope: string, since: string, until: string, step_seconds: number, steps: Step[], incidents: object[] }} report
  * @param {number} width
  * @param {(since: Date, until: Date) => void} zoom
- * @param {{ downName?: string, caption?: string }} [words] What the field `down` of the steps is called, and a text in place of their averages.
+ * @param {{ downName?: string, caption?: string }} [words] What the field `down` of the steps is called, and the text above the graph.
  * @returns {HTMLElement}
  */
-export function plot(report, width, zoom, { downName = 'down', caption } = {}) {
-    const steps = columns(report, width);
+export function plot(report, width, zoom, { downName = 'down', caption = '' } = {}) {
+    const steps = timedSteps(report);
     const [low, high] = rttScale(steps, false);
-    // A single host is down or not, so its downtime needs no scale.
-    const bad = ({ loss, down }) => (report.scope.startsWith('target=') ? loss : down + (1 - down) * loss);
-    const topLoss = [0.02, 0.1, 0.2, 0.5].find((top) => steps.every((step) => bad(step) <= top)) ?? 1;
+    // A single host is down or not, so the width of a bar shows its downtime, and needs no scale.
+    const isHost = report.scope.startsWith('target=');
+    const stacked = isHost ? steps.map((step) => ({ ...step, down: 0 })) : steps;
+    const outages = isHost ? steps.filter((step) => step.down > 0).map(({ from, to, down }) => ({ from, to: from + down * (to - from) })) : [];
+    const bad = ({ loss, down }) => down + (1 - down) * loss;
+    const topLoss = [0.02, 0.1, 0.2, 0.5].find((top) => stacked.every((step) => bad(step) <= top)) ?? 1;
     const [yRtt, yLoss] = [scale(RTT, [low, high]), scale(LOSS, [0, topLoss])];
     const levels = [
         ...[0, 0.25, 0.5, 0.75, 1].map((part) => low + part * (high - low)).map((rtt) => [yRtt(rtt), millis(rtt)]),
@@ -84,21 +94,20 @@ export function plot(report, width, zoom, { downName = 'down', caption } = {}) {
     const axis = timeAxis(report, levels, width);
     const { x } = axis;
     const cursor = svg('rect', { class: 'cursor', y: RTT[0], height: LOSS[1] - RTT[0], width: 0 });
-    const overall = caption ?? describeAll(steps);
     const drawn = svg(
         'svg',
-        { class: 'plot', viewBox: `0 0 ${width} ${HEIGHT}`, role: 'group', 'aria-label': overall },
+        { class: 'plot', viewBox: `0 0 ${width} ${HEIGHT}`, role: 'group', 'aria-label': caption },
         boxes('in-maintenance', steps.filter((step) => step.maintenance), x, () => RTT[0], () => LOSS[1]),
         ...levels.flatMap((one) => level(one, axis)),
         ...timeLabels(axis, [RTT, LOSS], HEIGHT),
-        ...smoke(steps, x, yRtt, yLoss),
+        ...smoke(stacked, x, yRtt, yLoss, outages),
         ...marker(axis, RTT[0], LOSS[1]),
         cursor,
         ...incidentMarks(report.incidents, x, axis.until),
     );
     const stepAt = (time) => steps.find((step) => step.from <= time && time < step.to);
     const marked = stepAt(markedTime());
-    const resting = marked ? describe(marked, downName) : overall;
+    const resting = marked ? describe(marked, downName) : caption;
     const readout = element('p', { className: 'readout' }, resting);
     followPointer(drawn, axis, {
         show: (from, to) => {
@@ -119,7 +128,7 @@ export function plot(report, width, zoom, { downName = 'down', caption } = {}) {
  * @returns {SVGElement}
  */
 export function smallPlot(report, width) {
-    const steps = columns(report, width);
+    const steps = timedSteps(report);
     const [low, high] = rttScale(steps, true);
     const [yRtt, yRoot] = [scale(SMALL.rtt, [low, high]), scale(SMALL.loss, [0, 1])];
     const yLoss = (fraction) => yRoot(Math.cbrt(fraction));
@@ -158,9 +167,10 @@ function timeAxis(report, levels, width) {
  * @param {(time: number) => number} x
  * @param {(seconds: number) => number} yRtt
  * @param {(fraction: number) => number} yLoss
+ * @param {{ from: number, to: number }[]} [outages] They take the whole height.
  * @returns {SVGElement[]}
  */
-function smoke(steps, x, yRtt, yLoss) {
+function smoke(steps, x, yRtt, yLoss, outages = []) {
     const answered = steps.filter((step) => step.rtt_seconds);
     const percentile = (at) => (step) => yRtt(step.rtt_seconds[at]);
     const median = answered.map((step, at) => `${answered[at - 1]?.to === step.from ? 'L' : 'M'}${x(step.from)} ${percentile(2)(step)}H${x(step.to)}`);
@@ -169,7 +179,7 @@ function smoke(steps, x, yRtt, yLoss) {
         boxes('inner', answered, x, percentile(3), percentile(1)),
         svg('path', { class: 'median', d: median.join('') }),
         boxes('loss', steps.filter((step) => step.loss > 0), x, ({ loss, down }) => yLoss(down + (1 - down) * loss), (step) => yLoss(step.down)),
-        boxes('down', steps.filter((step) => step.down > 0), x, (step) => yLoss(step.down), () => yLoss(0)),
+        boxes('down', [...steps.filter((step) => step.down > 0), ...outages], x, ({ down = 1 }) => yLoss(down), () => yLoss(0)),
     ];
 }
 
@@ -188,32 +198,12 @@ function boxes(className, steps, x, top, bottom) {
 }
 
 /**
- * Returns the steps with their times in ms. Those that are too narrow for a graph of this width are joined.
- * @param {{ since: string, until: string, step_seconds: number, steps: Step[] }} report
- * @param {number} width
+ * Returns the steps with their times in ms. On a narrow screen they overlap: an average would hide their peaks.
+ * @param {{ step_seconds: number, steps: Step[] }} report
  * @returns {(Step & { from: number, to: number })[]}
  */
-function columns({ since, until, step_seconds: seconds, steps }, width) {
-    const length = 1e3 * seconds;
-    const count = Math.ceil((COLUMN * (Date.parse(until) - Date.parse(since))) / length / width);
-    const joined = new Map();
-    for (const step of steps) {
-        const column = Math.floor(Date.parse(step.time) / length / count);
-        joined.set(column, [...(joined.get(column) ?? []), step]);
-    }
-    const mean = (values) => (values.length > 0 ? values.reduce((sum, value) => sum + value) / values.length : null);
-    const join = (parts) => {
-        const rtts = parts.map((part) => part.rtt_seconds).filter(Boolean);
-        return {
-            from: Date.parse(parts[0].time),
-            to: Date.parse(parts.at(-1).time) + length,
-            rtt_seconds: rtts[0]?.map((_, at) => mean(rtts.map((rtt) => rtt[at]))) ?? null,
-            loss: mean(parts.flatMap((part) => part.loss ?? [])),
-            down: mean(parts.map((part) => part.down)),
-            maintenance: parts.some((part) => part.maintenance),
-        };
-    };
-    return [...joined.values()].map(join);
+function timedSteps({ step_seconds: seconds, steps }) {
+    return steps.map((step) => ({ ...step, from: Date.parse(step.time), to: Date.parse(step.time) + 1e3 * seconds }));
 }
 
 /**
@@ -308,16 +298,23 @@ function followPointer(drawn, { since, until, left, width }, { show, zoom }) {
         return Math.min(1, Math.max(0, (((clientX - box.left) / box.width) * width - left) / (width - left)));
     };
     let pressed = null;
-    drawn.addEventListener('pointerdown', (event) => (pressed = part(event)));
+    drawn.addEventListener('pointerdown', (event) => {
+        pressed = part(event);
+        show(timeAt(pressed), timeAt(pressed));
+    });
     drawn.addEventListener('pointermove', (event) => show(timeAt(pressed ?? part(event)), timeAt(part(event))));
-    drawn.addEventListener('pointerleave', () => {
+    drawn.addEventListener('pointerleave', ({ pointerType }) => {
+        // A finger leaves after each tap, and its figures must stay. If it is still pressed, it scrolls.
+        if (pointerType !== 'touch' || pressed !== null) {
+            show(timeAt(0), NaN);
+        }
         pressed = null;
-        show(timeAt(0), NaN);
     });
     drawn.addEventListener('pointerup', (event) => {
         const [from, to] = [Math.min, Math.max].map((end) => end(pressed ?? part(event), part(event)));
         pressed = null;
-        if (to - from > 0.01) {
+        // A finger moves a little in every tap.
+        if (to - from > (event.pointerType === 'touch' ? 0.04 : 0.01)) {
             const minute = (time, round) => new Date(round(time / 60_000) * 60_000);
             zoom(minute(timeAt(from), Math.floor), minute(timeAt(to), Math.ceil));
         }
@@ -325,33 +322,33 @@ function followPointer(drawn, { since, until, left, width }, { show, zoom }) {
 }
 
 /**
- * @param {Step & { from: number }} step
+ * @param {Step & { from: number, to: number }} step
  * @param {string} downName
  * @returns {string}
  */
-function describe({ from, rtt_seconds: rtt, loss, down, maintenance }, downName) {
+function describe({ from, to, rtt_seconds: rtt, loss, down, maintenance }, downName) {
     const parts = [
         rtt ? `median ${recordedMillis(rtt[2])}, 90 % between ${millis(rtt[0])} and ${recordedMillis(rtt[4])}` : (!maintenance || down > 0) && 'no reply',
         loss !== null && `loss ${percent(loss)}`,
-        down > 0 && `${downName} ${percent(down)}`,
+        down > 0 && `${downName} ${percent(down)} of the time`,
         maintenance && 'maintenance',
     ];
-    return `${DATE.format(from)}, ${CLOCK.format(from)}: ${parts.filter(Boolean).join(' · ')}`;
+    const end = to - from > 60_000 ? ` to ${CLOCK.format(to)}` : '';
+    return `${DATE.format(from)}, ${CLOCK.format(from)}${end}: ${parts.filter(Boolean).join(' · ')}`;
 }
 
 /**
- * @param {Step[]} steps
+ * Returns the figures of a graph in words.
+ * @param {Figures} figures
  * @returns {string}
  */
-function describeAll(steps) {
-    const medians = steps.flatMap((step) => step.rtt_seconds?.[2] ?? []);
-    const losses = steps.flatMap((step) => step.loss ?? []);
-    if (medians.length === 0 || losses.length === 0) {
+export function describeFigures({ figure_step_seconds: seconds, median_seconds: median, highest_median_seconds: highest, loss, highest_loss: highestLoss }) {
+    if (median === null) {
         return 'No reply within the timeout.';
     }
-    const mean = losses.reduce((sum, loss) => sum + loss) / losses.length;
-    const loss = mean > 0 ? `loss ${percent(mean)}, at worst ${percent(Math.max(...losses))}` : 'no loss';
-    return `Median ${recordedMillis(quantile(medians, 0.5))}, highest median ${recordedMillis(Math.max(...medians))} · ${loss} in the graph’s period`;
+    const step = STEPS[seconds]?.text ?? `${seconds} s`;
+    const lost = highestLoss > 0 ? `loss ${percent(loss)}, in the worst ${step} ${percent(highestLoss)}` : 'no loss';
+    return `Median ${recordedMillis(median)}, in the worst ${step} ${recordedMillis(highest)} · ${lost}`;
 }
 
 /**

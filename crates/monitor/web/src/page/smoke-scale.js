@@ -15,7 +15,7 @@ const [P5, MEDIAN, P95] = [0, 2, 4];
  * @param {number} part
  * @returns {number | undefined}
  */
-export function quantile(values, part) {
+function quantile(values, part) {
     return values.sort((one, other) => one - other)[Math.floor(part * values.length)];
 }
 

@@ -2,7 +2,8 @@
 
 import { go } from './address.js';
 import { Problem, ask } from './api.js';
-import { hasMeasurements, plot } from './smoke-plot.js';
+import { withParameters } from './choices.js';
+import { STEPS, describeFigures, hasMeasurements, plot } from './smoke-plot.js';
 import { duration, element, number } from './text.js';
 import { rangeChoices, usualRange, withRange } from './time-range.js';
 
@@ -110,7 +111,7 @@ export function fitted(report, graphs) {
  * @returns {string}
  */
 export function smokeSignature(smoke) {
-    return JSON.stringify([location.search, smoke?.parameters, smoke?.report?.steps.at(-1), smoke?.report?.incidents, smoke?.report?.missing, smoke?.report?.notices, smoke?.report?.shard, smoke?.report?.observers, smoke?.problem, innerWidth]);
+    return JSON.stringify([location.search, smoke?.parameters, smoke?.report?.steps[0], smoke?.report?.steps.at(-1), smoke?.report?.incidents, smoke?.report?.missing, smoke?.report?.notices, smoke?.report?.shard, smoke?.report?.observers, smoke?.problem, innerWidth]);
 }
 
 /**
@@ -132,7 +133,7 @@ export function smokeSection(smoke, width) {
     const note = (text) => element('p', { className: 'note' }, text);
     const notices = [report?.missing && `No longer recorded: ${report.missing}`, report?.damage, ...(report?.notices ?? []).map((text) => `Note: ${text}`)];
     const notes = notices.filter(Boolean).map((text) => note(`${text}.`));
-    const head = element('div', { className: 'smoke-head' }, title, ranges(parameters));
+    const head = element('div', { className: 'smoke-head' }, title, rangeChoices(parameters, ...(report?.steps.length > 0 ? [csvLink(parameters, report, 'CSV')] : [])));
     if (problem) {
         return section(head, note(problem));
     }
@@ -141,7 +142,7 @@ export function smokeSection(smoke, width) {
         return section(head, ...(notes.length > 0 ? notes : [note(noGraphNote([report]))]), hasAvailability ? availability(report.availability) : null);
     }
     const zoom = (since, until) => go(withRange({ since: since.toISOString(), until: until.toISOString() }));
-    return section(head, plot(fitted(report, [report]), width, zoom), availability(report.availability), ...notes);
+    return section(head, plot(fitted(report, [report]), width, zoom, { caption: describeFigures(report) }), availability(report.availability), ...notes);
 }
 
 /**
@@ -162,13 +163,26 @@ function shardNotes(report, { group, target }) {
 }
 
 /**
- * @param {Record<string, string>} parameters
+ * Returns a link to the steps of a graph. It has the times of the graph, however much later it is followed.
+ * @param {View} subject
+ * @param {{ since: string, until: string, step_seconds: number, steps: { time: string }[] }} graph
+ * @param {string} text
  * @returns {HTMLElement}
  */
-function ranges(parameters) {
-    const numbers = new URL(`api/v1/latency?${new URLSearchParams({ ...parameters, format: 'csv' })}`, document.baseURI);
-    const csv = element('a', { href: numbers, download: 'latency.csv' }, 'CSV');
-    return rangeChoices(parameters, csv);
+export function csvLink(subject, { since, until, step_seconds: seconds, steps }, text) {
+    const end = new Date(Math.min(Date.parse(until), Date.parse(steps.at(-1).time) + 1e3 * seconds)).toISOString();
+    const href = withParameters({ ...subject, since, until: end, step: STEPS[seconds]?.name, format: 'csv' }, new URL('api/v1/latency', document.baseURI));
+    return element('a', { href, download: csvName('latency', since, end) }, text);
+}
+
+/**
+ * Returns a name such as `latency-20260131T0300Z-20260131T0400Z.csv`.
+ * @param {string} content
+ * @param {string[]} times
+ * @returns {string}
+ */
+export function csvName(content, ...times) {
+    return `${[content, ...times.map((time) => `${time.slice(0, 16).replace(/[-:]/g, '')}Z`)].join('-')}.csv`;
 }
 
 /**

@@ -8,6 +8,9 @@ export const STATES = ['pending', 'up', 'overloaded', 'critical', 'dead', 'zombi
 /** The states from the worst on. */
 export const WORST_FIRST = ['dead', 'down', 'zombie', 'critical', 'unknown', 'overloaded', 'pending', 'up'];
 
+/** The states of hosts that are known not to work. */
+export const DOWN = WORST_FIRST.slice(0, 3);
+
 /** The states of hosts that do not work, or of which nobody knows. */
 export const SHOWN_NOT_UP = WORST_FIRST.slice(0, 5);
 

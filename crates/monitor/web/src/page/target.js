@@ -1,10 +1,11 @@
 // One host: its state, since when and why, its pings and services, and the opinion of each monitor of a cluster.
 
 import { actionNotes } from './action-notes.js';
-import { addressOf, selectorOf } from './address.js';
+import { addressOf } from './address.js';
 import { ask } from './api.js';
 import { lastEvents } from './events.js';
 import { answerOf, drawPart } from './failures.js';
+import * as features from './features.js';
 import { askHeadlines } from './incidents.js';
 import { delayText, jitterText, lossText } from './measures.js';
 import { pagingSentence } from './paging.js';
@@ -16,6 +17,7 @@ import { list, table } from './table.js';
 import { duration, element, milliseconds, number, serviceCause, showParts, since, withAuthor } from './text.js';
 import { timeline } from './timeline.js';
 import { maintenanceButton, silenceButton } from './window-actions.js';
+import { selectorOfLabel } from './zones.js';
 
 /** How many changes are listed. */
 const LISTED = 20;
@@ -40,8 +42,9 @@ export async function load(view, fleet, monitor) {
     if (!found && !changes.length) {
         throw missing.problem;
     }
-    const [open] = await Promise.allSettled([found?.state === 'up' ? askHeadlines(view) : null]);
-    return { found: found && withSlowness(found, open.value?.incidents ?? []), changes, smoke, open };
+    const ofFeatures = Promise.all(Object.values(found ? features : {}).flatMap(({ partOfHost }) => partOfHost?.(view) ?? []));
+    const [open, parts] = await Promise.allSettled([found?.state === 'up' ? askHeadlines(view) : null, ofFeatures]);
+    return { found: found && withSlowness(found, open.value?.incidents ?? []), changes, smoke, open, parts };
 }
 
 /** Returns the target with this path, or `null` if the monitor does not have it. */
@@ -59,13 +62,14 @@ async function find(path, fleet) {
 }
 
 /** Shows what was answered. */
-export function show({ found, changes, smoke, open }, { group, target }, monitor) {
+export function show({ found, changes, smoke, open, parts }, { group, target }, monitor) {
     drawPart('the incidents', () => answerOf(open));
+    drawPart('the jobs', () => answerOf(parts));
     const name = [
         [group, () => element('nav', { ariaLabel: 'Group' }, element('a', { href: addressOf({ group }) }, group))],
         [target, () => element('h1', {}, target)],
     ];
-    const past = [changes, () => history(changes.slice(0, LISTED))];
+    const past = [changes, () => history(changes.slice(0, LISTED), `${group}/${target}`)];
     const graph = [smokeSignature(smoke), () => smokeSection(smoke, Math.min(1000, page.clientWidth))];
     if (found === null) {
         showParts(page, [...name, [null, () => element('p', { className: 'verdict' }, 'This host is no longer monitored.')], graph, past]);
@@ -73,7 +77,8 @@ export function show({ found, changes, smoke, open }, { group, target }, monitor
     }
     const begin = beginning(found, changes);
     const { state, cause, flapping, maintenance } = found;
-    const canBeSilenced = maintenance === null && (found.behind || ['dead', 'zombie'].includes(state));
+    const isSilenced = found.paging?.state === 'excused' && found.paging.incident;
+    const canBeSilenced = maintenance === null && !isSilenced && (found.behind || ['dead', 'zombie'].includes(state));
     // In its first hour the scale of the states changes all the time.
     const moment = monitor.age_seconds < 3600 ? Date.now() : Math.floor(Date.now() / 60_000);
     const isEventful = changes.some(({ time, to, action }) => (action || ['dead', 'zombie'].includes(to)) && Date.now() - Date.parse(time) < RECENT);
@@ -83,11 +88,14 @@ export function show({ found, changes, smoke, open }, { group, target }, monitor
         [[group, canBeSilenced, maintenance === null], () => buttons(found, canBeSilenced)],
         // The age of the last beat is news, too.
         [[found.services, found.services.map((service) => service.beat_age_seconds)], () => services(found.services)],
+        ...(parts.value ?? []),
         ...(isEventful ? [past] : []),
         [found.recent_rtt_seconds, () => pings(found)],
         graph,
         [[changes, state, moment], () => timeline(found, changes, monitor.age_seconds)],
-        [[found.pings, found.rtt_seconds, found.labels, found.cpu_load], () => properties(found)],
+        [[found.pings, found.rtt_seconds, found.cpu_load], () => properties(found)],
+        // Apart from the figures, so that no ping replaces a link under the pointer.
+        [found.labels, () => labelLinks(found.labels)],
         [found.votes, () => monitors(found.votes)],
         ...(isEventful ? [] : [past]),
     ]);
@@ -131,10 +139,6 @@ function properties(found) {
     // What the last answer told is old then. A single missed ping says nothing.
     const isSilent = found.missed > 1 || found.state === 'dead';
     const within = ([share, seconds]) => `${100 * share} % within ${milliseconds(seconds)}`;
-    const others = ([name, value]) => [
-        name,
-        element('a', { href: addressOf({ label: selectorOf(name, value) }), title: 'all with this label' }, value),
-    ];
     return list([
         ['address', found.address ?? 'not known'],
         ['last round trip', found.rtt_seconds !== null && delayText(found.rtt_seconds)],
@@ -147,8 +151,12 @@ function properties(found) {
         ['paths', path && `from port ${path.source_port} ${percent(path.loss)} are lost, more than from others`],
         ['CPU load', !isSilent && percent(found.cpu_load)],
         ['memory used', !isSilent && percent(found.memory_used)],
-        ...Object.entries(found.labels).map(others),
     ]);
+}
+
+function labelLinks(labels) {
+    const link = (name) => element('a', { href: addressOf({ label: selectorOfLabel(name, labels) }), title: 'all with this label' }, labels[name]);
+    return list(Object.keys(labels).map((name) => [name, link(name)]));
 }
 
 /** An agent reports when it received a ping and when it replied. */
@@ -170,12 +178,13 @@ function monitors(votes) {
     return table('What each monitor sees', ['Monitor', 'State'], rows);
 }
 
-function history(changes) {
+function history(changes, host) {
     const rows = changes.map((event) => [
         since({ since: event.time }),
         event.service ?? '',
         event.action ? 'action' : event.to ? stateMark(stateAfter(event)) : 'removed',
         event.service ? serviceCause(event.service, event.explanation) : event.explanation,
     ]);
-    return table('Changes', ['Time', 'Service', 'State', 'Why'], rows);
+    const all = element('a', { href: addressOf({ page: 'events', host }) }, 'all events');
+    return table(element('span', {}, 'Changes ', all), ['Time', 'Service', 'State', 'Why'], rows);
 }

@@ -22,9 +22,11 @@ export function update(parent, children) {
     if (next.length === known.size && next.every((child, index) => child === parent.children[index])) {
         return;
     }
+    const hadFocus = parent.contains(focused);
     parent.replaceChildren(...next);
-    if (parent.contains(focused)) {
-        focused.focus({ preventScroll: true });
+    if (hadFocus) {
+        // Without its element, the keyboard would begin again at the top of the page.
+        (parent.contains(focused) ? focused : parent.closest('main'))?.focus({ preventScroll: true });
     }
 }
 
@@ -44,6 +46,11 @@ function partOrError(create) {
         console.error(error);
         return element('p', { className: 'failure', role: 'alert' }, `Cannot show this part: ${error.message}`);
     }
+}
+
+/** Returns whether the style sheet uses its layout for phones. */
+export function isPhone() {
+    return matchMedia('(max-width: 800px)').matches;
 }
 
 /** Writes a number with commas: 1,048,576. */

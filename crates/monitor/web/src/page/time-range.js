@@ -3,7 +3,7 @@
 import { go } from './address.js';
 import { choice, withParameters } from './choices.js';
 import { element } from './text.js';
-import { LOCAL_ZONE, wallTime } from './time-zone.js';
+import { LOCAL_ZONE, instantOf, wallTime } from './time-zone.js';
 
 const RANGES = { '1h': 'hour', '3h': '3 hours', '24h': 'day', '7d': 'week', '30d': 'month', '365d': 'year' };
 
@@ -12,7 +12,7 @@ const DEMO_RANGES = { '5m': '5 minutes', '1h': 'hour' };
 
 const HOUR = 3_600_000;
 
-const EXAMPLES = '03:12, 03:00 to 04:00, 2026-01-31 03:12, or 6h';
+export const EXAMPLES = '03:12, 03:00 to 04:00, 2026-01-31 03:12, or 6h';
 
 /** @typedef {{ since: string, until: string, at: string }} Range `at` is marked in the graphs. */
 
@@ -76,11 +76,21 @@ function rangeText({ since = '', until = '' }) {
     if (markedTime()) {
         return wallTime(markedTime());
     }
-    const [from, to] = [since, until].map((time) => (time.includes('T') && Date.parse(time) ? wallTime(Date.parse(time)) : ''));
+    return !until && (since in RANGES || since === usualRange()) ? '' : writeRange({ since, until });
+}
+
+/**
+ * Returns a range as `readRange` reads it.
+ * @param {{ since: string, until: string }} range
+ * @param {string} [timeZone]
+ * @returns {string}
+ */
+export function writeRange({ since, until }, timeZone) {
+    const [from, to] = [since, until].map((time) => (time.includes('T') && Date.parse(time) ? wallTime(Date.parse(time), timeZone) : ''));
     if (from) {
         return `${from} to ${to.replace(from.slice(0, 11), '') || 'now'}`;
     }
-    return until || since in RANGES || since === usualRange() ? '' : since;
+    return until ? '' : since;
 }
 
 /** @param {Event} event */
@@ -97,18 +107,19 @@ function submit(event) {
  * Reads a time, a day, two of these with `to` between them, or a length that ends now.
  * @param {string} typed
  * @param {number} now
+ * @param {string} [timeZone] That of times which name none.
  * @returns {?Partial<Range>} `null` if it is invalid or in the future.
  */
-export function readRange(typed, now) {
+export function readRange(typed, now, timeZone = LOCAL_ZONE) {
     const text = typed.trim().toLowerCase();
     if (/^([1-9]\d{0,3}[mhd])*$/.test(text)) {
         return { since: text };
     }
     // A zone that is named once holds for both ends.
     const bare = text.replace(/(?<=\d)\s*(utc|gmt|z)\b/g, '');
-    const isUtc = bare !== text;
+    const zone = bare === text ? timeZone : 'UTC';
     const [first, second, ...rest] = bare.split(/\s+(?:to|-)\s+|(?<=:\d\d)-/);
-    const start = readTime(first, now, -1, isUtc);
+    const start = readTime(first, now, -1, zone);
     /** @type {(time: number) => string} */
     const iso = (time) => new Date(time).toISOString();
     if (!(start < now) || rest.length > 0) {
@@ -122,27 +133,34 @@ export function readRange(typed, now) {
         const margin = HOUR * (now - start < 47 * HOUR ? 0.5 : now - start < 13 * 24 * HOUR ? 6 : 24);
         return { since: iso(start - margin), until: iso(start + margin), at: iso(start) };
     }
-    const last = readTime(second ?? first, start + 1, 1, isUtc);
+    const last = readTime(second ?? first, start + 1, 1, zone);
     // A date alone includes that day.
-    const end = !last || second?.includes(':') ? last : readTime('00:00', last + 1, 1, isUtc);
+    const end = !last || second?.includes(':') ? last : readTime('00:00', last + 1, 1, zone);
     return end > start ? { since: iso(start), until: iso(end) } : null;
 }
 
 /**
- * Reads a date, a time of day, or both, in the browser's zone or in UTC.
+ * Reads a date, a time of day, or both.
  * @param {string} text
  * @param {number} near A time of day means its nearest occurrence on one side of this time.
  * @param {-1 | 1} side Before or after.
- * @param {boolean} isUtc
+ * @param {string} zone
  * @returns {number} `NaN` if the clocks never show that time.
  */
-function readTime(text, near, side, isUtc) {
-    const [zone, offset] = isUtc ? ['UTC', 'Z'] : [LOCAL_ZONE, ''];
+function readTime(text, near, side, zone) {
     const [found, date, written = '00:00'] = text.match(/^(\d{4}-\d\d-\d\d)?[t\s]*(?:(\d?\d:\d\d)(?::\d\d)?)?$/) ?? [];
+    if (!found || Number.isNaN(near)) {
+        return NaN;
+    }
     const clock = written.padStart(5, '0');
-    const noon = isUtc ? near : new Date(near).setHours(12);
-    const days = date ? [date] : [noon, noon + side * 24 * HOUR].map((time) => wallTime(time, zone).slice(0, 10));
-    const day = days.find((day) => date || side * (Date.parse(`${day}T${clock}${offset}`) - near) >= 0);
-    const time = found && day ? Date.parse(`${day}T${clock}${offset}`) : NaN;
-    return time && wallTime(time, zone) === `${day} ${clock}` ? time : NaN;
+    /** @type {(day: string) => number} */
+    const on = (day) => {
+        const shown = Date.parse(`${day}T${clock}Z`);
+        return shown > 0 ? instantOf(shown, zone) : NaN;
+    };
+    const today = Date.parse(wallTime(near, zone).slice(0, 10));
+    const days = [today, today + side * 24 * HOUR].map((time) => new Date(time).toISOString().slice(0, 10));
+    const day = date ?? days.find((day) => side * (on(day) - near) >= 0);
+    const time = day ? on(day) : NaN;
+    return Number.isFinite(time) && wallTime(time, zone) === `${day} ${clock}` ? time : NaN;
 }

@@ -2,6 +2,8 @@
 
 export const LOCAL_ZONE = localZone();
 
+const DAY = 24 * 3_600_000;
+
 /** @type {Map<string, Intl.DateTimeFormat>} They are slow to create. */
 const formats = new Map();
 
@@ -48,4 +50,26 @@ export function clockTime(time, timeZone) {
  */
 export function summaryIn({ summary, times }, timeZone) {
     return times.reduce((sentence, time) => sentence.replaceAll(time.text, wallTime(time.unix_ms, timeZone).slice(time.has_date ? 0 : -5)), summary);
+}
+
+/**
+ * Returns the first instant at which the clocks of a zone show a time or a later one: daylight saving skips and repeats times.
+ * @param {number} shown That time, as if it were in UTC.
+ * @param {string} timeZone
+ * @returns {number}
+ */
+export function instantOf(shown, timeZone) {
+    /** @type {(instant: number) => number} */
+    const wall = (instant) => Date.parse(`${wallTime(instant, timeZone).replace(' ', 'T')}Z`);
+    const byOffsets = [shown - DAY, shown + DAY].map((near) => shown - (wall(near) - near));
+    return Math.min(...byOffsets.filter((instant) => wall(instant) >= shown));
+}
+
+/**
+ * Returns a sentence of the monitor with the browser's times in place of those in RFC 3339.
+ * @param {string} sentence
+ * @returns {string}
+ */
+export function withLocalTimes(sentence) {
+    return sentence.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, (time) => (Date.parse(time) ? wallTime(Date.parse(time)) : time));
 }

@@ -1,6 +1,6 @@
 // The states of a host in the last 24 hours, or since the monitor knows it.
 
-import { axis, bar, chart } from './chart.js';
+import { bar, chart, withAxis } from './chart.js';
 import { stateAfter } from './states.js';
 import { duration, element } from './text.js';
 
@@ -30,5 +30,5 @@ export function timeline({ state, age_seconds: age }, changes, running) {
     const outages = shown.filter(([name]) => name !== 'up').length;
     const text = outages ? `not up ${outages === 1 ? 'once' : `${outages} times`}` : 'up all the time';
     const drawn = chart('states', all, 1, `In the last ${duration(all)}: ${text}`, ...shown.map(period));
-    return element('section', {}, element('h2', {}, 'States'), drawn, axis(`${duration(all)} ago`));
+    return element('section', {}, element('h2', {}, 'States'), ...withAxis(drawn, `${duration(all)} ago`));
 }

@@ -5,8 +5,9 @@ import { duration, number, withAuthor } from './text.js';
 import { clockTime } from './time-zone.js';
 import { changeButton } from './window-form.js';
 
-/** @typedef {{ targets: number, first: { target: string }[], covers?: string }} Extent */
-/** @typedef {Extent & { id: string, hosts: string, reason: string, author: ?string, planned: boolean, cron: ?string }} Window */
+/** @typedef {{ targets: number, first: { target: string }[], covers?: string, rules?: { rule: string, method: string }[] }} Extent */
+/** @typedef {Extent & { id: string, hosts: string, reason: string, author: ?string, planned: boolean, cron: ?string, silence: boolean }} Window */
+/** @typedef {Extent & { resolve_after_seconds: number }} Preview */
 
 /** How many hosts a form names. */
 const NAMED = 3;
@@ -31,7 +32,8 @@ export function maintenanceButton(hosts, name) {
         async preview() {
             const preview = await ask('maintenance-preview', { hosts });
             const effects = [
-                'These hosts raise no alert and start no command, nor do hosts that are cut off behind them. What is still down at the end alerts.',
+                ...effectsOfRules(preview, 'start'),
+                `These hosts raise no alert and start no ${other(preview)}command, nor do hosts that are cut off behind them. What is still down at the end alerts.`,
                 `An open incident of only these hosts closes${after(preview)}, and the pager is told that it is resolved.`,
                 'Reports count this time as maintenance, not as downtime.',
             ];
@@ -61,16 +63,7 @@ export function silenceButton(subject, name) {
         fields: [{ name: 'reason', label: 'Reason', placeholder: KNOWN_DEAD }],
         async preview() {
             const preview = await ask('maintenance-preview', request);
-            const rest = 'incident' in subject && preview.targets > 1
-                ? `Once half of these hosts are back, the silence ends${after(preview)}, and those that are still down alert again. Until then it has no time limit.`
-                : 'The silence has no time limit: nothing reminds you while the host stays down.';
-            const which = 'incident' in subject ? 'The incident' : 'An open incident of only this host';
-            const effects = [
-                `${which} closes${after(preview)}, and the pager is told that it is resolved, although it is not. To keep the page open, acknowledge it in the pager instead.`,
-                rest,
-                `A host that was silent and answers again leaves the silence${after(preview)}, even if its services have not started.`,
-                'A host that recovers and fails again alerts as usual. No restart or other command starts for what is silenced. Reports count the downtime.',
-            ];
+            const effects = 'incident' in subject ? effectsOfSilence(preview) : effectsOfMark(preview);
             return { extent: `This covers ${describe(preview)}.`, effects };
         },
         command: ({ reason }) => ['maintenance', 'add', ...words, '--until-up', ...reasonWords(reason)],
@@ -82,6 +75,59 @@ export function silenceButton(subject, name) {
 }
 
 /**
+ * @param {Preview} preview
+ * @returns {string[]}
+ */
+function effectsOfSilence(preview) {
+    const rest = preview.targets > 1 ? [`If half of its hosts return, those that stay down can alert again${after(preview)}.`] : [];
+    return [
+        'The incident stays open until it recovers, however long that takes. A chat is told who has silenced it, and PagerDuty acknowledges it.',
+        'Its alert in Prometheus, Alertmanager and Grafana ends now, although it has not recovered.',
+        'No restart or other command starts for its faults. Drains stay as they are, and reports count the downtime.',
+        ...rest,
+        'Any other fault alerts as usual.',
+    ];
+}
+
+/**
+ * @param {Preview} preview
+ * @returns {string[]}
+ */
+function effectsOfMark(preview) {
+    return [
+        ...effectsOfRules(preview, 'start'),
+        `An open incident of only this host closes${after(preview)}, and the pager is told that it is resolved, although it is not. To keep it open, silence the incident instead.`,
+        'The host is marked as known dead. That has no time limit: nothing reminds you while the host stays down.',
+        `A host that was silent and answers again loses the mark${after(preview)}, even if its services have not started.`,
+        `A host that recovers and fails again alerts as usual. No ${other(preview) || 'restart or other '}command starts for a marked host. Reports count the downtime.`,
+    ];
+}
+
+/**
+ * Says what the rules with the state `maintenance` do at the start or at the end of a window.
+ * @param {Extent} extent
+ * @param {'start' | 'end'} edge
+ * @returns {string[]}
+ */
+function effectsOfRules({ rules = [] }, edge) {
+    return rules.map(({ rule, method }) => {
+        if (edge === 'end') {
+            return `The rule ${rule} ${method === 'drain' ? 'returns the hosts that work to service' : 'ends its action for the hosts that work'}.`;
+        }
+        const verb = { drain: 'drains', command: 'runs its command for' }[method] ?? 'calls its webhook for';
+        return `The rule ${rule} ${verb} the hosts that it covers, as far as its limits allow.`;
+    });
+}
+
+/**
+ * @param {Extent} extent
+ * @returns {string} The word that keeps “no command” true.
+ */
+function other({ rules = [] }) {
+    return rules.some(({ method }) => method !== 'drain') ? 'other ' : '';
+}
+
+/**
  * Returns the button that ends a window, or removes one that has not begun.
  * @param {Window} window
  * @returns {HTMLElement}
@@ -89,20 +135,21 @@ export function silenceButton(subject, name) {
 export function endButton(window) {
     const { id, hosts, reason, author, planned, cron } = window;
     const verb = planned ? 'Remove' : 'End';
-    const ending = `Hosts that are still down alert, and commands can start for them.${cron ? ' The window begins again at its next time.' : ''}`;
+    const noun = window.silence ? 'silence' : 'maintenance';
+    const ending = `What is still down alerts again, and commands can start for it.${cron ? ' The window begins again at its next time.' : ''}`;
     const removal = cron ? 'It is removed for good, with all its repetitions.' : 'It will not begin.';
     const button = changeButton(verb, {
-        title: `${verb} the maintenance of ${hosts}`,
-        verb: `${verb} maintenance`,
+        title: `${verb} the ${noun} of ${hosts}`,
+        verb: `${verb} ${noun}`,
         fields: [],
-        preview: async () => ({ extent: `This covers ${describe(window)}.`, effects: [`Reason: ${withAuthor(reason, author)}`, planned ? removal : ending] }),
+        preview: async () => ({ extent: `This covers ${describe(window)}.`, effects: [`Reason: ${withAuthor(reason, author)}`, ...(planned ? [removal] : [ending, ...effectsOfRules(window, 'end')])] }),
         command: () => ['maintenance', planned ? 'cancel' : 'end', id],
         async make() {
             const [ended] = await send('DELETE', `maintenance/${encodeURIComponent(id)}?planned=${planned}`);
-            return { ...ended, text: planned ? 'The maintenance is removed.' : 'The maintenance has ended.' };
+            return { ...ended, text: planned ? 'The maintenance is removed.' : `The ${noun} has ended.` };
         },
     });
-    button.ariaLabel = `${verb} the maintenance of ${hosts}`;
+    button.ariaLabel = `${verb} the ${noun} of ${hosts}`;
     return button;
 }
 

@@ -1,8 +1,9 @@
 // The dialog that changes maintenance. It lies outside the views, so that their updates keep what was typed.
 
-import { Problem } from './api.js';
+import { Problem, send, withoutCommands } from './api.js';
 import { commandToCopy } from './command.js';
 import { element } from './text.js';
+import { withLocalTimes } from './time-zone.js';
 
 /** @typedef {{ user: ?string, operator: boolean }} Rights */
 /** @typedef {Record<string, string>} Values What was typed, by the name of its field. */
@@ -69,12 +70,17 @@ class ChangeDialog {
 
     async open() {
         const { dialog, form } = this;
+        const opener = document.activeElement;
         const close = () => dialog.close();
         // The second click of a double click must not hit what has appeared under the pointer.
         dialog.addEventListener('click', ignoreRepeatedClick, true);
         dialog.addEventListener('close', () => {
             removeEventListener('popstate', close);
             dialog.remove();
+            // The change may have replaced the button that opened it.
+            if (!opener?.isConnected) {
+                /** @type {?HTMLElement} */ (document.querySelector('main:not([hidden])'))?.focus({ preventScroll: true });
+            }
         });
         addEventListener('popstate', close);
         this.cancel.addEventListener('click', close);
@@ -82,20 +88,21 @@ class ChangeDialog {
             event.preventDefault();
             this.make();
         });
-        if (IS_FRAMED || !rights.operator) {
-            this.offerCommand();
-        }
         this.setReady(false);
         document.body.append(dialog);
         dialog.showModal();
         try {
+            const obstacle = await findObstacle();
+            if (obstacle) {
+                this.offerCommand(obstacle);
+            }
             const { extent, effects } = await this.change.preview();
             this.extent.textContent = extent;
             this.effects.append(...effects.map((effect) => element('li', {}, effect)));
             this.setReady(this.submit.isConnected);
         } catch (error) {
             this.extent.textContent = 'The hosts cannot be counted.';
-            this.refuse(error instanceof Problem ? error.message : 'The monitor does not answer. Close this, and try again.');
+            this.refuse(error instanceof Problem ? withoutCommands(error.message) : 'The monitor does not answer. Close this, and try again.');
         }
     }
 
@@ -103,28 +110,45 @@ class ChangeDialog {
         if (!this.isReady) {
             return;
         }
+        const values = this.values();
+        const empty = this.change.fields.find(({ name, required }) => required && !values[name]);
+        if (empty) {
+            this.refuse(`Fill in the ${empty.name}.`);
+            return;
+        }
         this.setReady(false);
         this.refusal.hidden = true;
+        this.submit.textContent = 'Waiting for the monitor…';
         try {
-            const { text, notices = [], warning } = await this.change.make(this.values());
-            const remarks = [...notices, ...(warning ? [warning] : [])].map((remark) => element('p', { className: 'failure' }, `Note: ${remark}.`));
+            const { text, notices = [], warning } = await this.change.make(values);
+            const remarks = [...notices, ...(warning ? [warning] : [])].map((remark) => element('p', { className: 'failure' }, `Note: ${withLocalTimes(remark)}.`));
             this.submit.remove();
             this.extent.textContent = text;
             this.form.replaceChildren(this.extent, ...remarks, this.buttons);
             this.cancel.focus();
         } catch (error) {
-            const isRefusal = error instanceof Problem && ![502, 504].includes(Number(error.cause));
-            this.refuse(isRefusal ? `Refused: ${error.message}` : 'The monitor did not answer. The tab Maintenance shows whether it made the change.');
-            this.setReady(true);
+            if (error instanceof Problem && ![502, 504].includes(Number(error.cause))) {
+                this.refuse(`Refused: ${withoutCommands(error.message)}`);
+                this.submit.textContent = this.change.verb;
+                this.setReady(true);
+            } else {
+                // The monitor may still make the change, so a second attempt could make it twice.
+                this.refuse('The monitor did not answer, but may still make the change. Look at the tab Maintenance before you try again.');
+                this.submit.remove();
+                this.cancel.focus();
+            }
         }
         dispatchEvent(new Event('maintenancechange'));
     }
 
-    /** Replaces the button by the command, which follows what is typed. */
-    offerCommand() {
+    /**
+     * Replaces the button by the command, which follows what is typed.
+     * @param {HTMLElement} obstacle
+     */
+    offerCommand(obstacle) {
         const { user } = rights;
         const lead = user === null ? ['On the monitor, run:'] : ['An operator can run this with their ', flag('--http.config.file'), ':'];
-        const show = () => this.instead.replaceChildren(element('p', {}, ...lead), commandToCopy(this.change.command(this.values()), user === null), howToGetTheRight());
+        const show = () => this.instead.replaceChildren(element('p', {}, ...lead), commandToCopy(this.change.command(this.values()), user === null), obstacle);
         this.submit.remove();
         this.form.addEventListener('input', show);
         show();
@@ -166,15 +190,24 @@ function flag(name) {
     return element('code', { className: 'flag' }, name);
 }
 
-/** @returns {HTMLElement} */
-function howToGetTheRight() {
+/** @returns {Promise<?HTMLElement>} A note on how to get the right to make changes, if this page lacks it. */
+async function findObstacle() {
     /** @param {(string | HTMLElement)[]} words */
     const line = (...words) => element('p', { className: 'note' }, ...words);
-    if (rights.operator) {
+    if (IS_FRAMED) {
         return line('A frame cannot make changes. ', element('a', { href: location.href, target: '_blank' }, 'Open this page in its own tab'), ' to do it here.');
     }
-    if (rights.user === null) {
-        return line('To do this here, start the monitor with a ', flag('--web.config.file'), ' that has basic_auth_users and operators.');
+    if (rights.user !== null) {
+        return rights.operator ? null : line(`To do this here, have ${rights.user} added to operators in the monitor’s `, flag('--web.config.file'), '.');
     }
-    return line(`To do this here, have ${rights.user} added to operators in the monitor’s `, flag('--web.config.file'), '.');
+    // Without users it depends on the account of the browser, and on the proxies in between.
+    try {
+        await send('POST', 'permission');
+        return null;
+    } catch (error) {
+        if (error instanceof Problem && error.cause === 403) {
+            return line(`This browser cannot do it: ${error.message}.`);
+        }
+        throw error;
+    }
 }

@@ -33,6 +33,18 @@ export function zoneWith(labels) {
 }
 
 /**
+ * Returns the selector for the hosts that share a label of a host. A rack's name can repeat in other sites, so a zone gets the wider ones too.
+ * @param {string} name
+ * @param {Record<string, string>} labels Those of the host.
+ * @returns {string}
+ */
+export function selectorOfLabel(name, labels) {
+    const zone = zoneWith(labels);
+    const depth = zone.findIndex(([level]) => level === name) + 1;
+    return selectorOfZone(depth > 0 ? zone.slice(0, depth) : [[name, labels[name]]]);
+}
+
+/**
  * Returns the labels of the zone that the history calls `site=fra,rack=r7`. Values can have commas.
  * @param {string} scope
  * @returns {string[][]}

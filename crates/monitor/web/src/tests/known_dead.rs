@@ -95,31 +95,53 @@ fn until_up_takes_the_hosts_that_are_down_and_is_one_entry_however_many_they_are
 }
 
 #[test]
-fn incident_must_be_open_and_have_hosts() {
+fn incident_of_a_timed_window_must_be_open_and_have_hosts() {
     let mut server = Server::start(site(0));
     let incidents = &server.exporter.live.incidents;
     incidents.publish(vec![incident("a").into()], Vec::new());
-    assert_refused(&server, json!({"incident": "a", "until_up": true}), "has no hosts");
+    assert_refused(&server, json!({"incident": "a", "for": "1h"}), "has no hosts");
     assert_refused(&server, json!({"incident": "b", "for": "1h"}), "no open incident");
     server.stop();
 }
 
 #[test]
-fn silencing_an_incident_of_live_hosts_is_refused_or_says_what_will_not_page() {
+fn timed_window_for_an_incident_of_live_hosts_says_what_will_not_page() {
     let mut server = Server::start(site(0));
     let live = &server.exporter.live;
     let mut slow = incident("a");
     let fleet = live.whole_fleet();
     slow.keys = [fleet.key_of(fleet.target(TargetIndex(4)).unwrap())].into();
     live.incidents.publish(vec![slow.into()], Vec::new());
-    assert_refused(
-        &server,
-        json!({"incident": "a", "until_up": true}),
-        "no host of incident a is down",
-    );
     let added = add(&server, json!({"incident": "a", "for": "1h"}));
     let notice = added["notices"][0].as_str().unwrap();
     assert!(notice.starts_with("1 of 1 hosts are alive, and will not page"), "{notice}");
+    server.stop();
+}
+
+#[test]
+fn silence_puts_no_host_into_maintenance_and_its_refusals_name_the_cause() {
+    let mut server = Server::start(site(0));
+    let live = &server.exporter.live;
+    let fleet = live.whole_fleet();
+    let mut rack = incident("a");
+    rack.keys = [fleet.key_of(fleet.target(TargetIndex(0)).unwrap())].into();
+    let mut recovered = incident("b");
+    recovered.recovered = Some(1);
+    live.incidents.publish(vec![rack.into(), recovered.into()], Vec::new());
+    let silence = |id| json!({"incident": id, "until_up": true});
+    let added = add(&server, silence("a"));
+    assert!(added["silence"] == true && added["targets"] == 1, "{added}");
+    assert!(live.overview().maintenance.is_empty());
+    assert_eq!(get(&server, "maintenance")[0]["id"], added["id"]);
+    assert_refused(&server, silence("a"), "incident a is already silenced by ");
+    assert_refused(&server, silence("b"), "incident b has recovered");
+    assert_refused(&server, silence("c"), "no open incident");
+
+    // Another operator has silenced it on another monitor at the same moment.
+    let twin = MaintenanceWindow::silence("twin".into(), "a", "too".into(), SystemTime::now());
+    live.maintenance.add(twin);
+    assert_eq!(end(&server, &added).as_array().unwrap().len(), 2);
+    assert_eq!(get(&server, "maintenance"), json!([]));
     server.stop();
 }
 
@@ -212,7 +234,7 @@ fn preview_counts_the_hosts_behind_the_parents_of_a_timed_window() {
 }
 
 #[test]
-fn silence_notes_which_hosts_did_not_answer() {
+fn mark_notes_which_hosts_did_not_answer() {
     let mut server = Server::start(site(0));
     let live = &server.exporter.live;
     let zombie = Verdict::new(State::Zombie, &Cause::PortClosed, Moment(0));

@@ -1,15 +1,15 @@
 //! Many connections at once on one thread, each until its timeout.
 
-use std::{collections::VecDeque, io, sync::Arc, time::Duration};
+use std::{collections::VecDeque, io, time::Duration};
 
 use heartprobe_net::{
-    tcp::{Connection, Poller},
+    connection::{Connection, Poller},
     udp::{Waker, wait},
 };
 use heartprobe_os::{clock, open_files};
 use heartprobe_probes::names::RedirectNames;
 use heartprobe_time::{Moment, nanos};
-use heartprobe_verdicts::connection::ConnectionResult;
+use heartprobe_verdicts::connection::{ConnectionResult, FailureDetail};
 
 use super::{
     attempt::{Attempt, ConnectionRequest, ProbeOutcome, SocketKind},
@@ -86,7 +86,7 @@ struct Entry<T> {
     /// `None` once the socket is closed.
     attempt: Option<Attempt>,
     result: Option<ConnectionResult>,
-    redirected_to: Option<Arc<str>>,
+    detail: Option<FailureDetail>,
     yields: bool,
 }
 
@@ -147,12 +147,7 @@ impl<T> Dialer<T> {
         tag: T,
         request: &ConnectionRequest<'_>,
     ) -> io::Result<()> {
-        let timeout = request.timeout.as_nanos() as u64;
-        let known = self.queues.iter().position(|queue| queue.timeout == timeout);
-        let place = known.unwrap_or_else(|| {
-            self.queues.push(Queue { timeout, first: 0, entries: VecDeque::new() });
-            self.queues.len() - 1
-        });
+        let place = self.queue_for(request.timeout);
         let began = clock::monotonic();
         let fits = |kind| self.spares.iter().rposition(|(known, _)| *known == kind);
         let spare =
@@ -176,7 +171,7 @@ impl<T> Dialer<T> {
             stalled,
             attempt,
             result: None,
-            redirected_to: None,
+            detail: None,
             yields,
         });
         self.open += 1;
@@ -187,6 +182,31 @@ impl<T> Dialer<T> {
         Ok(())
     }
 
+    /// Adds a probe whose result is known without a connection. It ends at its timeout like any
+    /// other, so that the results of a target stay in order.
+    pub(super) fn add_known(&mut self, tag: T, timeout: Duration, result: ConnectionResult) {
+        let place = self.queue_for(timeout);
+        self.queues[place].entries.push_back(Entry {
+            tag,
+            began: clock::monotonic(),
+            stalled: self.stalled,
+            attempt: None,
+            result: Some(result),
+            detail: None,
+            yields: false,
+        });
+    }
+
+    /// Returns the place of the queue with this timeout.
+    fn queue_for(&mut self, timeout: Duration) -> usize {
+        let timeout = nanos(timeout);
+        let known = self.queues.iter().position(|queue| queue.timeout == timeout);
+        known.unwrap_or_else(|| {
+            self.queues.push(Queue { timeout, first: 0, entries: VecDeque::new() });
+            self.queues.len() - 1
+        })
+    }
+
     /// Sends the SYN, and closes other sockets if that needs their descriptor.
     fn open_attempt(
         &mut self,
@@ -194,7 +214,7 @@ impl<T> Dialer<T> {
         mut spare: Option<Connection>,
     ) -> io::Result<Attempt> {
         loop {
-            // The threads for TCP and HTTP share the descriptors, so the last eighth is reserved for a thread that holds few.
+            // All threads share the descriptors, so the last eighth is reserved for a thread that holds few.
             let reserve = self.descriptors / 8;
             let holds_few = self.open + self.spares.len() < reserve as usize / 4;
             let limit = self.descriptors - if holds_few { 0 } else { reserve };
@@ -241,8 +261,8 @@ impl<T> Dialer<T> {
         resolving.sort_unstable();
         resolving.dedup();
         let retries = resolving.into_iter().map(|token| (token, None));
-        let events = changes.iter().map(|&(token, has_error)| (token, Some(has_error)));
-        for (token, has_error) in events.chain(retries) {
+        let events = changes.iter().map(|&(token, readiness)| (token, Some(readiness)));
+        for (token, readiness) in events.chain(retries) {
             // A spare socket still reports its last token. So does a closed socket while a forked child holds it, before `exec`.
             let Some((entry, timeout)) = find(&mut self.queues, token) else {
                 continue;
@@ -252,15 +272,15 @@ impl<T> Dialer<T> {
                 continue;
             };
             let mut finding = None;
-            if let Some(has_error) = has_error {
+            if let Some(readiness) = readiness {
                 // It continues among the retries. Its old socket is of no interest.
-                if attempt.has_pending_redirect() {
+                if attempt.awaits_socket() {
                     continue;
                 }
-                finding = attempt.advance(has_error, elapsed, &mut self.buffer);
+                finding = attempt.advance(readiness, elapsed, &mut self.buffer);
             }
             if attempt.needs_polling() {
-                finding = attempt.follow_redirect(
+                finding = attempt.reconnect(
                     &mut self.names,
                     self.descriptors,
                     &self.poller,
@@ -271,7 +291,7 @@ impl<T> Dialer<T> {
             }
             if let Some(finding) = finding {
                 entry.result = Some(finding.result);
-                entry.redirected_to.clone_from(&finding.redirected_to);
+                entry.detail.clone_from(&finding.detail);
                 found(&entry.tag, finding);
             }
             if let Some(over) = entry.attempt.take_if(|attempt| attempt.is_over()) {
@@ -303,9 +323,9 @@ impl<T> Dialer<T> {
         }
         let elapsed = entry.elapsed(self.looked, self.stalled, timeout);
         let finding = match (entry.result, entry.attempt) {
-            (Some(result), _) => ProbeOutcome::new(result, entry.redirected_to),
+            (Some(result), _) => ProbeOutcome { detail: entry.detail, ..result.into() },
             (None, Some(attempt)) => attempt.expire(elapsed),
-            (None, None) => ProbeOutcome::new(ConnectionResult::Unsent, None),
+            (None, None) => ConnectionResult::Unsent.into(),
         };
         Some((entry.tag, finding))
     }

@@ -5,10 +5,13 @@ use std::{
     sync::Arc,
 };
 
-use heartprobe_net::tcp::{ConnectOptions, Connection};
+use heartprobe_net::connection::{ConnectOptions, Connection, Transport};
 use heartprobe_probes::{
+    http::{
+        HttpProbe,
+        redirect::{MOST_REDIRECTS, Redirect, Server, check_destination},
+    },
     names::RedirectNames,
-    redirect::{MOST_REDIRECTS, Redirect, Server, check_destination},
 };
 use heartprobe_values::egress::Egress;
 use heartprobe_verdicts::connection::{ConnectionResult, Failure};
@@ -22,7 +25,7 @@ pub(super) struct Redirects {
     /// The address of the current server.
     from: IpAddr,
     count: u8,
-    last: Option<Redirect>,
+    last: Option<Box<Redirect>>,
     /// Whether the last redirect has no socket yet.
     is_pending: bool,
     /// The addresses of its server that were not tried, the next one last.
@@ -45,11 +48,6 @@ impl Redirects {
         }
     }
 
-    /// Returns whether the target has answered with a redirect.
-    pub(super) const fn has_begun(&self) -> bool {
-        self.count > 0
-    }
-
     pub(super) const fn is_pending(&self) -> bool {
         self.is_pending
     }
@@ -69,7 +67,7 @@ impl Redirects {
     }
 
     /// Notes the next redirect; `None` stands for an invalid one.
-    pub(super) fn push(&mut self, redirect: Option<Redirect>) -> Result<(), Failure> {
+    pub(super) fn push(&mut self, redirect: Option<Box<Redirect>>) -> Result<(), Failure> {
         if self.count == MOST_REDIRECTS {
             return Err(Failure::TooManyRedirects);
         }
@@ -131,7 +129,7 @@ impl Redirects {
         let options = ConnectOptions {
             egress: &self.egress,
             traffic_class: self.traffic_class,
-            is_handshake_only: false,
+            transport: Transport::Stream,
             ttl: None,
             descriptors,
         };
@@ -143,7 +141,8 @@ impl Redirects {
                 }
                 _ => ConnectionResult::Unsent,
             })?;
-        Ok((connection, Exchange::new(redirect.query.clone(), None, to)))
+        let probe = HttpProbe::new(redirect.query.clone(), None, to);
+        Ok((connection, Exchange::new(Box::new(probe))))
     }
 }
 

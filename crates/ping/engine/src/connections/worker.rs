@@ -1,4 +1,4 @@
-//! The thread that makes a prober's connections of one kind, and records their answers.
+//! A thread that makes connections for a prober, and records their answers.
 
 use std::{
     io,
@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_fleet::{Fleet, Probe, Target};
+use heartprobe_fleet::{Fleet, Target};
 use heartprobe_metrics::MonitorMetrics;
 use heartprobe_net::{network::Conntrack, udp::Waker};
 use heartprobe_os::{
@@ -22,7 +22,7 @@ use heartprobe_os::{
 use heartprobe_rows::{Observed, engine::EndedConnection, received::ReceiveCounters};
 use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{
-    connection::{CertificateChain, ChainOwner, ConnectionResult},
+    connection::{CertificateChain, ChainOwner, ConnectionResult, Failure, FailureDetail},
     verdict::{PingState, State},
 };
 use probe_common::{
@@ -30,7 +30,12 @@ use probe_common::{
     maps::Fate,
 };
 
-use super::{ConnectionRequest, Dialer, ProbeOutcome, dialer::Priority};
+use super::{
+    ConnectionRequest, Dialer, ProbeOutcome,
+    dialer::Priority,
+    lane::Lane,
+    load::{Load, LoadMeter},
+};
 use crate::socket::log::log_connect_error;
 
 /// Ended connections are batched for this long, because each report wakes the prober.
@@ -40,7 +45,7 @@ const REPORT_DELAY: Duration = Duration::from_millis(25);
 /// cheaper than waking for each.
 const NAP: Duration = Duration::from_millis(4);
 
-/// Answers are read after every this many new HTTP probes, because their timeouts are running. TCP probes do the same while
+/// Answers are read after every this many new requests, because their timeouts are running. TCP probes do the same while
 /// descriptors are short, so that none is aborted with an unread answer.
 const BURST: usize = 8;
 
@@ -54,7 +59,11 @@ pub(super) struct DueProbe {
     pub(super) target: TargetIndex,
     pub(super) seq: u32,
     pub(super) at: Moment,
-    pub(super) to: SocketAddr,
+    /// `None` only if it lacks its name.
+    pub(super) to: Option<SocketAddr>,
+    /// Whether it fails because the name of its URL does not exist. A TCP handshake with the last
+    /// address still tells whether the host lives, so that a dead one stays dead.
+    pub(super) lacks_name: bool,
     pub(super) class: ClassIndex,
 }
 
@@ -84,11 +93,12 @@ pub(super) struct Worker {
     batches: Option<mpsc::Sender<Batch>>,
     reports: mpsc::Receiver<io::Result<Vec<EndedConnection>>>,
     waker: Waker,
+    load: Arc<Load>,
 }
 
 /// What the thread owns.
 struct WorkerThread {
-    probe: Probe,
+    lane: Lane,
     dialer: Dialer<(DueProbe, AnswerPolicy)>,
     recorder: Recorder,
     ended: Vec<EndedConnection>,
@@ -98,37 +108,43 @@ struct WorkerThread {
 }
 
 impl Worker {
-    pub(super) fn start(
-        probe: Probe,
-        recorder: Recorder,
-        prober: Option<Waker>,
-    ) -> io::Result<Self> {
+    pub(super) fn start(lane: Lane, recorder: Recorder, prober: Option<Waker>) -> io::Result<Self> {
         let (batches, inbox) = mpsc::channel();
         let (outbox, reports) = mpsc::channel();
         let waker = Waker::new()?;
         let mut worker = WorkerThread {
-            probe,
+            lane,
             dialer: Dialer::new()?,
             recorder,
             ended: Vec::new(),
             conntrack: (Moment(0), Moment(0)),
             log_limit: LogLimit::default(),
         };
-        let name = if probe == Probe::Http { "http-probes" } else { "tcp-probes" };
+        let load = Arc::<Load>::default();
+        let measured = load.clone();
         let woken = waker.clone();
-        supervisor::spawn(name, Duty::Vital, move || {
+        supervisor::spawn(lane.name(), Duty::Vital, move || {
             // The prober may be bound to one CPU. If this fails, they share it.
             let _ = threads::unbind();
+            if lane == Lane::Http {
+                // Handshakes can occupy all cores.
+                threads::yield_to_probers();
+            }
+            let meter = LoadMeter::new(&measured, clock::monotonic());
             let report = |ended| {
                 // The prober may have ended.
                 let _ = outbox.send(ended);
                 prober.iter().for_each(Waker::wake);
             };
-            if let Err(error) = worker.run(&inbox, &woken, |ended| report(Ok(ended))) {
+            if let Err(error) = worker.run(&inbox, &woken, meter, |ended| report(Ok(ended))) {
                 report(Err(error));
             }
         })?;
-        Ok(Self { batches: Some(batches), reports, waker })
+        Ok(Self { batches: Some(batches), reports, waker, load })
+    }
+
+    pub(super) fn load(&self) -> &Load {
+        &self.load
     }
 
     pub(super) fn submit(&self, batch: Batch) {
@@ -145,7 +161,7 @@ impl Worker {
                 Ok(report) => ended.extend(report?),
                 Err(TryRecvError::Empty) => return Ok(()),
                 Err(TryRecvError::Disconnected) => {
-                    return Err(io::Error::other("the thread for TCP or HTTP probes has ended"));
+                    return Err(io::Error::other("a thread for probes that connect has ended"));
                 }
             }
         }
@@ -164,6 +180,7 @@ impl WorkerThread {
         &mut self,
         batches: &mpsc::Receiver<Batch>,
         waker: &Waker,
+        mut meter: LoadMeter<'_>,
         report: impl Fn(Vec<EndedConnection>),
     ) -> io::Result<()> {
         loop {
@@ -182,14 +199,16 @@ impl WorkerThread {
                 report(std::mem::take(&mut self.ended));
             }
             let until = self.next_report().unwrap_or(now + u64::from(u32::MAX));
+            meter.update(now);
             if is_busy {
                 continue;
             }
-            if has_answers && self.probe == Probe::Tcp {
+            if has_answers && self.lane == Lane::Tcp {
                 self.dialer.nap(waker, until.min(now + NAP))?;
             } else {
                 self.dialer.wait(waker, until.min(now + supervisor::MAX_WAIT))?;
             }
+            meter.add_sleep(clock::monotonic().since(now));
         }
     }
 
@@ -198,13 +217,21 @@ impl WorkerThread {
     }
 
     fn begin(&mut self, batch: &Batch) -> io::Result<()> {
-        let mut reads_often = self.probe == Probe::Http;
+        let mut reads_often = self.lane != Lane::Tcp;
         for (number, due) in (1_usize..).zip(&batch.probes) {
             let class = &batch.fleet.classes[due.class.get()];
+            let policy =
+                AnswerPolicy { late_after_ns: nanos(class.late_after), group: class.group };
+            let Some(to) = due.to else {
+                let result = ConnectionResult::Failed(Failure::NoSuchName);
+                self.dialer.add_known((*due, policy), class.timeout, result);
+                self.recorder.count(due);
+                continue;
+            };
             let request = ConnectionRequest {
-                to: due.to,
+                to,
                 name: batch.fleet.target(due.target).and_then(Target::host_name),
-                http: class.http.as_ref(),
+                query: class.query.as_ref().filter(|_| !due.lacks_name),
                 egress: &class.egress,
                 traffic_class: batch.traffic_class,
                 timeout: class.timeout,
@@ -215,20 +242,17 @@ impl WorkerThread {
                 Err(io::Error::from_raw_os_error(libc::ETIME))
             } else {
                 let state = self.recorder.observed.target_states.get(due.target);
-                let policy =
-                    AnswerPolicy { late_after_ns: nanos(class.late_after), group: class.group };
-                let tag = (*due, policy);
-                self.dialer.begin_with(priority(state), tag, &request)
+                self.dialer.begin_with(priority(state), (*due, policy), &request)
             };
             match begun {
                 Ok(()) => self.recorder.count(due),
                 Err(error) => {
-                    self.note_error(&error, due.to);
+                    self.note_error(&error, to);
                     self.ended.push(due.ended(ConnectionResult::Unsent, None));
                 }
             }
             for _ in 0..self.dialer.take_cut_short() {
-                self.note_error(&io::Error::from_raw_os_error(libc::EMFILE), due.to);
+                self.note_error(&io::Error::from_raw_os_error(libc::EMFILE), to);
                 reads_often = true;
             }
             if reads_often && number.is_multiple_of(BURST) {
@@ -248,11 +272,19 @@ impl WorkerThread {
         while let Some(((due, _), finding)) = self.dialer.pop_ended() {
             self.recorder.record_chains(&due, finding.chains);
             let mut result = finding.result;
-            if result == ConnectionResult::Silent && self.is_conntrack_full(now) {
-                self.note_error(&io::Error::from_raw_os_error(libc::EPERM), due.to);
+            if due.lacks_name
+                && matches!(result, ConnectionResult::Answered { .. } | ConnectionResult::Failed(_))
+            {
+                result = ConnectionResult::Failed(Failure::NoSuchName);
+            }
+            if result == ConnectionResult::Silent
+                && let Some(to) = due.to
+                && self.is_conntrack_full(now)
+            {
+                self.note_error(&io::Error::from_raw_os_error(libc::EPERM), to);
                 result = ConnectionResult::Unsent;
             }
-            self.ended.push(due.ended(result, finding.redirected_to));
+            self.ended.push(due.ended(result, finding.detail));
         }
     }
 
@@ -292,9 +324,9 @@ impl DueProbe {
     const fn ended(
         &self,
         result: ConnectionResult,
-        redirected_to: Option<Arc<str>>,
+        detail: Option<FailureDetail>,
     ) -> EndedConnection {
-        EndedConnection { target: self.target, seq: self.seq, at: self.at, result, redirected_to }
+        EndedConnection { target: self.target, seq: self.seq, at: self.at, result, detail }
     }
 }
 
@@ -302,7 +334,7 @@ impl Recorder {
     /// Returns whether the number of a probe's target has not been reused meanwhile.
     fn is_current(&self, due: &DueProbe) -> bool {
         let row = &self.observed.table.rows()[due.target];
-        row.is_open(due.seq) && row.address().is_some()
+        row.is_open(due.seq) && (row.address().is_some() || due.to.is_none())
     }
 
     fn count(&self, due: &DueProbe) {
@@ -326,7 +358,7 @@ impl Recorder {
         }
         self.record_chains(due, finding.chains);
         match finding.result {
-            ConnectionResult::Answered { rtt, .. } => {
+            ConnectionResult::Answered { rtt, .. } if !due.lacks_name => {
                 let is_late = rtt > policy.late_after_ns;
                 self.observed.record_connection(due.target, due.seq, rtt, is_late);
                 self.counters.count(if is_late { Fate::Late } else { Fate::Ok });

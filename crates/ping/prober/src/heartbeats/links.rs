@@ -5,6 +5,8 @@
 //!
 //! A pong does not vouch for a link that only beats use, such as a management network. Otherwise,
 //! the failure of that link would make the services of all hosts dead.
+//!
+//! A link that carries only beats is known only once one of them has reached the socket.
 
 use heartprobe_rows::outages::{HostPath, LocalOutages};
 use heartprobe_time::Moment;
@@ -20,7 +22,7 @@ use crate::context::Context;
 pub(super) type LinkStatus = Result<Moment, InterfaceIndex>;
 
 /// Returns the interface and the time of a service's last beat, if this run has received it itself.
-fn last_beat(context: &Context, service: ServiceIndex) -> (InterfaceIndex, Moment) {
+pub(super) fn last_beat(context: &Context, service: ServiceIndex) -> (InterfaceIndex, Moment) {
     let observed = &context.observed;
     let row = observed.sessions.row_index(service);
     let interface = observed.table.hosts()[row].interface();
@@ -65,6 +67,22 @@ fn has_pongs(outages: &LocalOutages, host: &HostPath, link: InterfaceIndex) -> b
 }
 
 impl Heartbeats {
+    /// Notes that the link of a service has carried its last beat. Call it after the judgement,
+    /// which stores that link.
+    pub(crate) fn note_beat_link(&self, context: &mut Context, service: ServiceIndex) {
+        let (receiver, at) = last_beat(context, service);
+        if receiver.is_known()
+            && context.outages.awaits_replies(at)
+            && let Some(known) = self.get(service)
+        {
+            let host = context.host_path(known.target);
+            let vlan = vlan_of_beats(&context.outages, known, &host, receiver);
+            for link in vlan.into_iter().chain([receiver]) {
+                context.note_reply_by(link, at);
+            }
+        }
+    }
+
     /// Returns since when a service's beats can arrive.
     pub(super) fn link_status(
         &mut self,

@@ -12,6 +12,7 @@ use probe_common::{
     row::{Row, session::NewestBeat},
 };
 
+use super::links::last_beat;
 use crate::context::Context;
 
 /// The time for one pass over all rows.
@@ -104,6 +105,15 @@ impl RegularBeats {
     }
 }
 
+/// Returns whether a beat after `seq` has arrived by a link that awaits its first reply.
+#[inline]
+fn may_prove_link(context: &Context, service: ServiceIndex, seq: u32, now: Moment) -> bool {
+    let observed = &context.observed;
+    context.outages.awaits_replies(now)
+        && observed.sessions.row(observed.table.rows(), service).newest_beat().seq != seq
+        && context.outages.awaits_reply_by(last_beat(context, service).0, now)
+}
+
 /// The position of the sweep, and what it expects of each service.
 #[derive(Debug, Default)]
 pub(super) struct Sweep {
@@ -149,6 +159,7 @@ impl Sweep {
                 Expectation::Recovery { seq } => row.newest_beat().seq == *seq,
                 Expectation::Regular(beats) => {
                     !(self.position + self.passes + 1).is_multiple_of(REFRESH_PASSES)
+                        && !may_prove_link(context, service, beats.seq, now)
                         && beats.continue_in(row, context, now)
                 }
             };

@@ -1,4 +1,4 @@
-//! Judges TCP and HTTP probes. Their engine keeps their timeouts, so one that lags behind delays no other verdict.
+//! Judges probes that connect. Their engine keeps their timeouts, so one that lags behind delays no other verdict.
 
 use std::net::SocketAddr;
 
@@ -32,7 +32,7 @@ impl Prober {
 
     /// Judges a connection like a ping. One that failed is missed, and shows that the host lives.
     fn end_connection(&mut self, ended: EndedConnection, now: Moment) {
-        let EndedConnection { target, seq, at, result, redirected_to } = ended;
+        let EndedConnection { target, seq, at, result, detail } = ended;
         let sent_for = self.pings.extra_connections.remove(&(target, seq));
         let sent_for = sent_for.unwrap_or(PingReason::Schedule);
         let flight = sent_for.flight(target, seq, at);
@@ -63,7 +63,10 @@ impl Prober {
             ConnectionResult::Failed(failure) => (Some(RejectionReason::Port), host, Some(failure)),
         };
         if let Some(failure) = failure {
-            let failed = FailedProbe { failure, redirected_to };
+            if host.is_some() && self.context.outages.awaits_replies(at) {
+                self.context.note_reply(target, at);
+            }
+            let failed = FailedProbe { failure, detail };
             observed.connections.set_failure(target, failed);
         }
         if let Some(reason) = reason {

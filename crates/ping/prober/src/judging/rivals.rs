@@ -1,4 +1,7 @@
 //! Tells a renamed host from a rival: another listed host that has taken over a target's address.
+//!
+//! A monitor forgets that a target has used its own name when the target gets another name, group
+//! or address. Across a restart, it remembers that only for the hosts that are down.
 
 use probe_common::{
     host::short_identity,

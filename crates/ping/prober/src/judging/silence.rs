@@ -51,6 +51,9 @@ impl Prober {
         let Some(judged) = heartbeats.judge(context, parents, service, now, is_checked) else {
             return;
         };
+        if self.context.outages.awaits_replies(now) {
+            self.heartbeats.note_beat_link(&mut self.context, service);
+        }
         if let Some(interface) = judged.failed_interface {
             self.fitness.need(&mut self.context.outages, interface);
         }
@@ -79,6 +82,13 @@ impl Prober {
         match self.parents().silence(class) {
             ParentSilence::Missed if before.missed + 1 >= dead_after => None,
             ParentSilence::None | ParentSilence::Missed => Some(Outcome::Missed),
+            // Excusing its second miss would keep it `up` for another interval, in which its
+            // neighbours page without it.
+            ParentSilence::Dead
+                if before.state.is_up() && (1..dead_after - 1).contains(&before.missed) =>
+            {
+                Some(Outcome::Missed)
+            }
             ParentSilence::Dead => {
                 // Beats or witnesses may be keeping the target from being dead. That must also end when its parents die.
                 let is_held_dead =

@@ -22,8 +22,12 @@ use std::{collections::HashMap, fmt, rc::Rc, sync::Arc, time::Duration};
 use heartprobe_fleet::{Capacity, Class, Fleet, Stage, UnknownServices, plan};
 use heartprobe_metrics::MonitorMetrics;
 use heartprobe_net::network::Link;
-use heartprobe_rows::{Observed, outages::Interface, table::Table};
-use heartprobe_time::Moment;
+use heartprobe_rows::{
+    Observed,
+    outages::{Interface, TRIAL},
+    table::Table,
+};
+use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::{HopIndex, InterfaceIndex, TargetIndex};
 
@@ -33,7 +37,7 @@ use self::{
     hosts::SimulatedHost,
     network::{PORTS, SimulatedNetwork, index},
     oracle::{Oracle, host_of},
-    scenario::{HostPlan, MILLISECOND, SECOND, SETTLED, Scenario, Trouble},
+    scenario::{HostPlan, LINKS, MILLISECOND, SECOND, SETTLED, Scenario, Trouble},
     senders::{BeatSender, BeatSenders},
 };
 use crate::{Prober, ProberShare, Report};
@@ -133,6 +137,8 @@ struct World<'a> {
     room: Capacity,
     /// When the prober turned last, ns.
     turned: u64,
+    /// Since when each link awaits its first reply, ns.
+    trials: [Option<u64>; LINKS],
     /// Since when targets are held dead, ns.
     dead: HashMap<TargetIndex, u64>,
     figures: Figures,
@@ -172,6 +178,7 @@ impl<'a> World<'a> {
             fleet: Arc::default(),
             room,
             turned: SECOND,
+            trials: [Some(SECOND); LINKS],
             dead: HashMap::new(),
             figures: Figures::default(),
         }
@@ -186,6 +193,7 @@ impl<'a> World<'a> {
             self.figures.turns += 1;
             let changes = self.prober.take_directory_changes();
             self.network.tell_kernel(changes);
+            self.hide_behind_untried_links()?;
             self.judge()?;
             self.wait()?;
         }
@@ -334,7 +342,8 @@ impl<'a> World<'a> {
                 self.clock.suspend(length);
                 self.hide(event.cause, now + SECOND)?;
             }
-            Trouble::LinkDown { link, .. } if begins => {
+            Trouble::LinkDown { link, .. } if !begins => self.trials[link] = Some(now + NOTICE),
+            Trouble::LinkDown { link, .. } => {
                 self.hide(event.cause, event.until + SETTLED)?;
                 for (number, host) in (0..).zip(&mut self.network.hosts) {
                     let [from, until] = host.cut_off;
@@ -382,6 +391,22 @@ impl<'a> World<'a> {
         let hides = |host| SimulatedNetwork::hides(self.scenario.xdp, cause, host);
         self.reconsider(hides)?;
         self.hide_behind(hides, until)
+    }
+
+    /// A link is back when a ping is answered by it, and after [`TRIAL`] at the latest.
+    fn hide_behind_untried_links(&mut self) -> Result<(), String> {
+        let now = self.clock.now();
+        for link in 0..LINKS {
+            let Some(began) = self.trials[link] else { continue };
+            let has_answered = |(number, host): (u32, &SimulatedHost)| {
+                SimulatedNetwork::links(number).contains(&link) && host.answered > began
+            };
+            if (0..).zip(&self.network.hosts).any(has_answered) || now > began + nanos(TRIAL) {
+                self.trials[link] = None;
+            }
+            self.hide(Trouble::LinkDown { link, fails: true }, now + SETTLED)?;
+        }
+        Ok(())
     }
 
     /// Returns the hosts behind these switches.
@@ -456,6 +481,7 @@ impl<'a> World<'a> {
             filters_vlans: false,
             ethernet: None,
             vlan: None,
+            lower: None,
             mtu: 1500,
         };
         let links = interfaces.iter().map(link).collect();

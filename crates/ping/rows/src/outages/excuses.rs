@@ -10,8 +10,10 @@ use probe_common::index::InterfaceIndex;
 /// Why this machine may have lost a ping or its pong.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Excuse {
-    /// The interface with this name was down, or had just come up.
+    /// The interface with this name was down.
     Link(Arc<str>),
+    /// The interface with this name is up, but may not have carried packets yet.
+    Settling(Arc<str>),
     /// The interface with this index dropped frames.
     Frames(InterfaceIndex),
     /// The buffer of a socket was full.

@@ -2,15 +2,23 @@
 //!
 //! A removed interface counts as down until it has a successor: an interface of the same name, or a
 //! newer one that the host is routed through.
+//!
+//! A carrier does not show that the switch forwards. So after the monitor's start, and after each
+//! change of its carrier, an interface is on trial until a reply arrives by it.
 
 use std::{cmp::Reverse, sync::Arc, time::Duration};
 
+use heartprobe_net::network::LOOPBACK;
 use heartprobe_time::{Moment, nanos};
 use probe_common::index::InterfaceIndex;
 
 /// How long an interface is distrusted after it comes up. The kernel resolves its neighbours again,
 /// at one request per second, and holds back pings meanwhile.
 pub(super) const SETTLE: Duration = Duration::from_secs(2);
+
+/// How long an interface is on trial at most: all its hosts may be dead. Spanning tree blocks a
+/// port for 30 s.
+pub const TRIAL: Duration = Duration::from_mins(1);
 
 /// The longest outage that counts as short, ns. It can hide a beat of a long session only if that
 /// beat is due just then.
@@ -59,8 +67,12 @@ pub(super) struct TrackedLink {
     changed: Moment,
     /// When it last worked without losing many frames.
     down: Moment,
-    /// When its last outage ended.
+    /// When its last outage ended, unless it is on trial.
     settled: Moment,
+    /// When its trial began, unless a reply has ended it.
+    trial: Option<Moment>,
+    /// When the first of the trials began that no reply has ended.
+    first_trial: Moment,
     /// When it last stopped losing many frames.
     drained: Moment,
 }
@@ -68,10 +80,32 @@ pub(super) struct TrackedLink {
 impl TrackedLink {
     /// Returns since when it has worked for a host that was last `heard` then; `None`: it does not.
     pub(super) fn works_since(&self, heard: Moment) -> Option<Moment> {
-        if self.interface.works {
-            Some(self.settled)
-        } else {
-            (heard > self.changed).then_some(self.changed)
+        if !self.interface.works {
+            return (heard > self.changed).then_some(self.changed);
+        }
+        match self.trial {
+            Some(began) if heard <= self.changed => Some(self.settled.max(began + TRIAL)),
+            _ => Some(self.settled),
+        }
+    }
+
+    pub(super) fn has_repeated_trial(&self) -> bool {
+        self.exists
+            && self.interface.has_targets
+            && self.trial.is_some_and(|began| began > self.first_trial + TRIAL)
+    }
+
+    /// Ends its trial with the reply to a ping that was `sent` then.
+    fn end_trial(&mut self, sent: Moment) {
+        let Some(began) = self.trial else { return };
+        // That ping may have been answered before the carrier changed.
+        if sent < began && self.settled > began {
+            return;
+        }
+        self.trial = None;
+        // The switch may have begun to forward just now, and the neighbours are still unresolved.
+        if sent > began + SETTLE {
+            self.settled = (sent + SETTLE).min(began + TRIAL);
         }
     }
 
@@ -92,6 +126,9 @@ impl TrackedLink {
         if (old.works, old.carrier_changes) != (new.works, new.carrier_changes) {
             self.changed = now;
             self.settled = now + SETTLE;
+            if self.trial.replace(now).is_none() {
+                self.first_trial = now;
+            }
         }
         if old.is_sound() {
             self.down = now;
@@ -112,17 +149,21 @@ impl TrackedLink {
 /// All interfaces, the oldest first.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Links {
-    links: Vec<TrackedLink>,
+    tracked: Vec<TrackedLink>,
     /// Whether one with targets has ever been down or removed.
     pub(super) have_failed: bool,
+    /// When the last trial ends at the latest.
+    trials_end: Moment,
+    /// The indexes that stand for no interface on trial, so that a reply costs no search.
+    proven: Vec<InterfaceIndex>,
 }
 
 impl Links {
     /// Sets the interfaces at `now`. Returns the end of a long outage, if one has just ended.
     pub(super) fn set(&mut self, interfaces: &[Interface], now: Moment) -> Option<Moment> {
-        let settled = if self.links.is_empty() { now } else { now + SETTLE };
+        let settled = if self.tracked.is_empty() { now } else { now + SETTLE };
         let is_listed = |old: &Interface| interfaces.iter().any(|new| new.index == old.index);
-        for link in &mut self.links {
+        for link in &mut self.tracked {
             if link.exists && !is_listed(&link.interface) {
                 link.remove(now);
             }
@@ -137,17 +178,59 @@ impl Links {
             link.update(interface, now);
         }
         let has_failed = |link: &TrackedLink| link.interface.has_targets && !link.interface.works;
-        self.have_failed |= self.links.iter().any(has_failed);
+        self.have_failed |= self.tracked.iter().any(has_failed);
         self.forget_removed();
+        let trials = self.tracked.iter().filter_map(|link| link.trial);
+        self.trials_end = trials.max().map_or(Moment(0), |began| began + TRIAL);
+        if self.tracked.iter().any(|link| link.trial == Some(now)) {
+            self.proven.clear();
+        }
         long
+    }
+
+    /// Returns whether a reply to a ping that was `sent` then may end a trial.
+    #[inline]
+    pub(super) fn has_trial(&self, sent: Moment) -> bool {
+        sent < self.trials_end
+    }
+
+    /// Returns whether an index stands for an interface on trial.
+    pub(super) fn is_on_trial(&self, index: InterfaceIndex) -> bool {
+        let is_tried = |link: &TrackedLink| link.exists && link.trial.is_some();
+        !self.proven.contains(&index)
+            && self.tracked.iter().any(|link| link.may_have_index(index) && is_tried(link))
+    }
+
+    /// Notes that an interface has carried a ping that was `sent` then, or its reply.
+    pub(super) fn note_reply(&mut self, index: InterfaceIndex, sent: Moment) {
+        if self.proven.contains(&index) {
+            return;
+        }
+        let used = self.resolve(index, InterfaceIndex::default(), sent).last();
+        // By name, because each member of a bond may stand for the bond.
+        if let Some(name) = used.map(|link| link.interface.name.clone()) {
+            for link in self.tracked.iter_mut().filter(|link| link.interface.name == name) {
+                link.end_trial(sent);
+            }
+        }
+        if !self.is_on_trial(index) {
+            self.proven.push(index);
+        }
+    }
+
+    /// Ends all trials, as if each interface had brought a reply at once.
+    pub(super) fn skip_trials(&mut self) {
+        for link in &mut self.tracked {
+            link.trial = None;
+        }
     }
 
     fn find_or_add(&mut self, new: &Interface, now: Moment, settled: Moment) -> &mut TrackedLink {
         let is_same = |link: &TrackedLink| link.exists && link.interface.index == new.index;
-        if let Some(position) = self.links.iter().position(is_same) {
-            return &mut self.links[position];
+        if let Some(position) = self.tracked.iter().position(is_same) {
+            return &mut self.tracked[position];
         }
-        let predecessor = self.links.iter().rfind(|old| old.interface.name == new.name);
+        let predecessor = self.tracked.iter().rfind(|old| old.interface.name == new.name);
         let link = TrackedLink {
             interface: new.clone(),
             exists: true,
@@ -155,38 +238,40 @@ impl Links {
             changed: now,
             down: predecessor.filter(|old| !old.exists).map_or(now, |old| old.down),
             settled,
+            trial: (new.index != LOOPBACK && new.index.is_known()).then_some(now),
+            first_trial: now,
             drained: Moment(0),
         };
-        self.links.push_mut(link)
+        self.tracked.push_mut(link)
     }
 
     fn forget_removed(&mut self) {
-        let removed = self.links.iter().filter(|link| !link.exists).count();
+        let removed = self.tracked.iter().filter(|link| !link.exists).count();
         for _ in REMOVED..removed {
-            let removed = self.links.iter().enumerate().filter(|(_, link)| !link.exists);
+            let removed = self.tracked.iter().enumerate().filter(|(_, link)| !link.exists);
             let least = removed.min_by_key(|(_, link)| (link.interface.has_targets, link.changed));
             if let Some((position, _)) = least {
-                self.links.remove(position);
+                self.tracked.remove(position);
             }
         }
     }
 
     /// Treats a failed interface like one with targets, because messages depend on it.
     pub(super) fn keep(&mut self, index: InterfaceIndex) {
-        for link in self.links.iter_mut().filter(|link| link.interface.index == index) {
+        for link in self.tracked.iter_mut().filter(|link| link.interface.index == index) {
             link.interface.has_targets = true;
             self.have_failed = true;
         }
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &TrackedLink> {
-        self.links.iter()
+        self.tracked.iter()
     }
 
     /// Returns the whole index of the likeliest interface. On a machine that starts containers, an
     /// unused interface sooner or later shares its low bits with one in use.
     fn whole_index(&self, index: InterfaceIndex) -> Option<InterfaceIndex> {
-        let matching = self.links.iter().filter(|link| link.may_have_index(index));
+        let matching = self.tracked.iter().filter(|link| link.may_have_index(index));
         let likeliest = matching.max_by_key(|link| {
             let is_exact = link.interface.index == index;
             (link.interface.has_targets, is_exact, link.exists, Reverse(link.added))
@@ -203,7 +288,7 @@ impl Links {
         heard: Moment,
     ) -> impl Iterator<Item = &TrackedLink> {
         let successor = move |old: &TrackedLink| {
-            let mut links = self.links.iter();
+            let mut links = self.tracked.iter();
             let namesake = links.clone().rfind(|new| new.interface.name == old.interface.name);
             let replacement = links.find(|new| {
                 new.exists && new.interface.index == outgoing && new.added >= old.changed
@@ -211,7 +296,7 @@ impl Links {
             namesake.filter(|new| new.exists).or(replacement).or(namesake)
         };
         let index = self.whole_index(index);
-        let matching = self.links.iter().filter(move |link| Some(link.interface.index) == index);
+        let matching = self.tracked.iter().filter(move |link| Some(link.interface.index) == index);
         let is_reused = matching.clone().any(|link| link.exists);
         matching.filter_map(move |link| match link.exists {
             true => Some(link),

@@ -26,6 +26,12 @@ pub struct Alert<'a> {
     pub scope: Set,
     /// Those of them that have all its labels.
     pub hosts: Set,
+    /// When the operator silenced it.
+    pub silenced: Option<Seconds>,
+    /// From when on a silence that has ended may cause another page.
+    pub unsilenced: Option<Seconds>,
+    /// Whether that end has certainly reached all monitors, so that it covers nothing any more.
+    pub is_void: bool,
 }
 
 impl Alert<'_> {
@@ -34,7 +40,10 @@ impl Alert<'_> {
     }
 
     pub fn is_open(&self, now: Seconds) -> bool {
-        self.starts[0].received <= now && self.end.is_none_or(|end| now < end.received)
+        let has_lapsed = self.is_void && self.unsilenced.is_some_and(|end| end + DETECTION <= now);
+        self.starts[0].received <= now
+            && self.end.is_none_or(|end| now < end.received)
+            && !has_lapsed
     }
 
     /// Returns whether it says that a group has too few working hosts, as an empty one has.
@@ -194,6 +203,9 @@ pub fn collect<'a>(scenario: &Scenario, messages: &'a [Message]) -> Vec<Alert<'a
                     end: None,
                     notice,
                     written: message.written(),
+                    silenced: None,
+                    unsilenced: None,
+                    is_void: false,
                     scope,
                     hosts: labels.fold(scope, |all, (name, value)| all & labelled(name, value)),
                 });

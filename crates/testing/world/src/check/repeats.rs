@@ -11,8 +11,15 @@ pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
     let mut found = Vec::from_iter(check_total(truth, alerts));
     for (index, alert) in alerts.iter().enumerate().filter(|(_, alert)| alert.is_page()) {
         let mut report = |at, text| found.push(alert.breaks(Promise::FewPages, at, text));
-        let earlier: Vec<_> =
+        let mut earlier: Vec<_> =
             alerts[..index].iter().filter(|other| must_know(truth, other, alert)).collect();
+        // What is still down at the end of a silence pages again.
+        let unsilenced = alerts.iter().filter(|other| {
+            other.unsilenced.is_some_and(|end| other.written < end && end <= alert.written)
+                && !alerts[..index].iter().any(|next| succeeds(next, other, alert))
+        });
+        let owed = unsilenced.fold(0, |all, other| all | other.hosts);
+        earlier.retain(|other| other.hosts & owed == 0);
         if earlier.iter().any(|other| repeats(truth, other, alert)) {
             report(alert.written, "repeats a page, and nothing new has failed");
         } else if has_no_new_host(truth, &earlier, alert) {
@@ -25,6 +32,13 @@ pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
         }
     }
     found
+}
+
+/// Returns whether `next` has already said after the end of a silence what an `alert` says.
+fn succeeds(next: &Alert<'_>, silenced: &Alert<'_>, alert: &Alert<'_>) -> bool {
+    silenced.unsilenced.is_some_and(|end| end <= next.written)
+        && next.unsilenced.is_none()
+        && (next.hosts, &next.notice.summary) == (alert.hosts, &alert.notice.summary)
 }
 
 /// Monitors that do not hear each other can open the same incident twice.

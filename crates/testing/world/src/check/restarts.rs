@@ -1,5 +1,6 @@
 //! The restarter gets the hosts that are dead and no others, each outage once, within its limit.
 
+mod mass_failures;
 mod silent_groups;
 
 use self::silent_groups::may_be_silent;
@@ -20,14 +21,18 @@ const REST: Seconds = 5 * MINUTE;
 /// The default of `at_most`.
 const AT_MOST_PERCENT: u32 = 30;
 
-pub fn check(truth: &Truth<'_>, messages: &[Message]) -> Vec<Violation> {
+/// `silenced` has by second the hosts that need no restart.
+pub fn check(truth: &Truth<'_>, messages: &[Message], silenced: &[Set]) -> Vec<Violation> {
     let mut found = silent_groups::check(truth, messages);
+    let in_mass_failure = mass_failures::by_second(truth);
+    let spared: Vec<_> =
+        silenced.iter().zip(in_mass_failure).map(|(one, other)| one | other).collect();
     for &group in &*IN_GROUP {
         let orders = messages.iter().filter(|message| message.body.incident.is_none());
         let orders = orders.map(|message| (with_label("target", &message.body.target), message));
         let orders: Vec<_> = orders.filter(|(host, _)| host & group != 0).collect();
-        found.extend(check_limit(truth, group, &orders));
-        found.extend(check_coverage(truth, group, &orders));
+        found.extend(check_limit(truth, group, &orders, silenced));
+        found.extend(check_coverage(truth, group, &orders, &spared));
     }
     let mut restarts: Vec<(Set, Seconds)> = Vec::new();
     for order in messages.iter().filter(|message| message.body.incident.is_none()) {
@@ -83,7 +88,12 @@ pub fn limit(group: Set) -> u32 {
 }
 
 /// No start takes a group beyond `at_most`. Each of the `orders` comes with its host.
-fn check_limit(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> Option<Violation> {
+fn check_limit(
+    truth: &Truth<'_>,
+    group: Set,
+    orders: &[(Set, &Message)],
+    silenced: &[Set],
+) -> Option<Violation> {
     let mut held: Vec<(Set, &Message)> = Vec::new();
     // Commands run side by side, so a start can overtake the end that has made room for it.
     for second in orders.chunk_by(|one, other| one.1.received == other.1.received) {
@@ -96,7 +106,9 @@ fn check_limit(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> Opt
         };
         let now = order.received;
         let moved = truth.ever(before(now, DETECTION), |facts| facts.moved);
-        let excused = truth.ever(before(now, DETECTION), |facts| facts.in_any_window);
+        let in_window = truth.ever(before(now, DETECTION), |facts| facts.in_any_window);
+        let recent = before(now, DETECTION).filter_map(|second| silenced.get(second as usize));
+        let excused = recent.fold(in_window, |all, hosts| all | hosts);
         let counted = held.iter().filter(|(host, start)| {
             // The others may not have heard of a restart by a monitor without a majority.
             let is_shared = start.monitor == order.monitor
@@ -115,7 +127,12 @@ fn check_limit(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> Opt
 }
 
 /// A dead host is restarted while `at_most` leaves a place for it, and its group answers.
-fn check_coverage(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> Option<Violation> {
+fn check_coverage(
+    truth: &Truth<'_>,
+    group: Set,
+    orders: &[(Set, &Message)],
+    spared: &[Set],
+) -> Option<Violation> {
     let mut orders = orders.iter().peekable();
     let mut held = 0;
     let mut owed = Vec::new();
@@ -134,7 +151,7 @@ fn check_coverage(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> 
         let exempt = facts.in_any_window & truth.ever(before(now, DETECTION), Facts::maybe_unwell);
         let has_place = taken.count_ones() < limit(listed & !exempt);
         let may_act = has_place && !may_be_silent(truth, group, now);
-        owed.push(if may_act { listed & dead & !held } else { 0 });
+        owed.push(if may_act { listed & dead & !held & !spared[now as usize] } else { 0 });
         // A rule waits for fresh pings after any gap, and after the recovery of another host.
         let recent = owed.iter().rev().take((2 * DETECTION + DELIVERY + 1) as usize);
         if let Some(host) = members(recent.fold(group, |all, hosts| all & hosts)).next() {

@@ -102,7 +102,7 @@ impl Engine for WorldEngine {
                 } else {
                     ConnectionResult::Silent
                 };
-                let ended = EndedConnection { target, seq, at, result, redirected_to: None };
+                let ended = EndedConnection { target, seq, at, result, detail: None };
                 let timeout = u64::from(class.timeout_ns);
                 self.connections.push_back((at + timeout, ended));
             }

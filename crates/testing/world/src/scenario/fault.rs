@@ -50,6 +50,8 @@ faults! {
     MoveToGroup = "move-to-group",
     ListByName = "list-by-name",
     Maintenance = "maintenance",
+    /// The operator silences the open incidents of these hosts, and ends that with the event.
+    Silence = "silence",
 
     // Faults of hosts that can differ between monitors.
     NoRoute = "no-route",

@@ -15,26 +15,39 @@ use crate::fleet::{ALL, HOSTS, IN_GROUP, Set};
 const FIRST_WITH_CHECKS: u64 = 105;
 /// From this seed on, one of eight tells of a fault that follows a shared outage.
 const FIRST_WITH_SEQUELS: u64 = 147;
+/// From this seed on, an operator silences incidents in two of three scenarios.
+const FIRST_WITH_SILENCES: u64 = 168;
 
 impl Scenario {
     pub fn random(seed: u64) -> Self {
         let mut dice = Dice(SmallRng::seed_from_u64(seed));
+        let mut scenario = Self::with_faults(seed, &mut dice);
+        if seed >= FIRST_WITH_SILENCES && !seed.is_multiple_of(3) {
+            let silences = dice.silences(&scenario.events);
+            scenario.events.extend(silences);
+            scenario.events.sort_by_key(|event| event.start);
+        }
+        scenario
+    }
+
+    fn with_faults(seed: u64, dice: &mut Dice) -> Self {
         let has_checks = seed >= FIRST_WITH_CHECKS && matches!(seed % 8, 1 | 5 | 7);
         if seed >= FIRST_WITH_SEQUELS && seed % 8 == 4 {
-            let story = stories::write(stories::fault_follows_a_shared_outage, &mut dice);
+            let story = stories::write(stories::fault_follows_a_shared_outage, dice);
             return Self { seed, ..story };
         }
         if seed % 4 == 3 {
             let story = if has_checks {
-                service_stories::tell(seed / 8, &mut dice)
+                service_stories::tell(seed / 8, dice)
             } else {
-                stories::tell(seed / 4, &mut dice)
+                stories::tell(seed / 4, dice)
             };
             return Self { seed, ..story };
         }
         let mut settings = Settings { balancer: true, ..dice.settings() };
         let mut possible = Fault::ALL.to_vec();
         possible.retain(|fault| !fault.needs_story() && (has_checks || !fault.needs_checks()));
+        possible.retain(|&fault| fault != Fault::Silence);
         possible.retain(|fault| settings.monitors > 1 || !fault.needs_cluster());
         let mut faults = vec![Fault::PowerOff];
         let mut kinds = 1..=4;
@@ -132,6 +145,21 @@ impl Dice {
             }
         }
         event
+    }
+
+    /// Returns up to three silences, each of which begins when one of these faults may have paged.
+    fn silences(&mut self, faults: &[Event]) -> Vec<Event> {
+        let mut lasting: Vec<_> = faults.iter().collect();
+        lasting.retain(|event| event.hosts != 0 && event.end() > event.start + 40);
+        let mut silences = Vec::new();
+        for _ in 0..lasting.len().min(3) {
+            let fault = self.pick(&lasting);
+            let start = self.0.random_range(fault.start + 25..fault.end().min(fault.start + 400));
+            let mut silence = Event::new(Fault::Silence, &fault.selector, start);
+            silence.length = self.duration(&[(10, 60), (60, 300), (600, 900)]);
+            silences.push(silence);
+        }
+        silences
     }
 
     /// Selects hosts around one that can have the fault, if possible one of the `near` hosts.

@@ -3,7 +3,7 @@
 use super::play_timelines;
 use crate::{check::Promise, scenario::Scenario, search::Trial};
 
-const SEEDS: u64 = 168;
+const SEEDS: u64 = 189;
 const PARTS: usize = 7;
 
 /// The promises that seeds break by a known fault, each with the timeline that shows the fault.

@@ -194,7 +194,7 @@ fn each_family_keeps_its_own_address() {
 }
 
 #[test]
-fn name_vanishes_only_when_dns_withdraws_its_address() {
+fn name_vanishes_only_when_dns_says_that_it_has_no_address() {
     let mut names = Names::default();
     let now = Instant::now();
     names.set([often("db")], now);
@@ -209,7 +209,8 @@ fn name_vanishes_only_when_dns_withdraws_its_address() {
         ipv6_failure: None,
     };
     let timeout = Unresolved::NoAnswer("timed out".into());
-    assert!(!has_vanished(Err(Unresolved::NoSuchName)));
+    assert!(!has_vanished(Err(timeout.clone())));
+    assert!(has_vanished(Err(Unresolved::NoSuchName)));
     assert!(!has_vanished(Ok(resolved.clone())));
     assert!(!has_vanished(Err(timeout.clone())));
     assert!(has_vanished(Err(Unresolved::NoSuchName)));

@@ -53,6 +53,17 @@ fn open_incident_counts_the_hosts_that_are_drained_now() {
 }
 
 #[test]
+fn not_all_drains_are_lifted_while_the_group_has_one() {
+    let board = board(&[(1, Drain, Started), (2, Drain, Ended)]);
+    let incident = outage_of(&["a", "b"]);
+    drains(&board, &["a"]);
+    assert_eq!(tried(&board, &incident), "all drains were lifted at 04:26:42");
+    drain(&board, "c", 3, Started);
+    drains(&board, &["c"]);
+    assert_eq!(tried(&board, &incident), "earlier drains were lifted at 04:26:42");
+}
+
+#[test]
 fn end_of_a_drain_hides_no_failure() {
     let failed = "rule drain failed (exit 255) at 04:26:41";
     let stuck = "rule drain failed to return the host to service (exit 255) at 04:26:43";
@@ -159,7 +170,8 @@ fn closed_incident_of_another_service_takes_no_restarts_away() {
         board.log.add(record("a", second, AgentRestart, Started));
     }
     for (service, times) in [("logs", "twice"), ("app", "once")] {
-        let earlier = closed(of_service(service, outage_of(&["a"])), -350);
+        let mut earlier = closed(of_service(service, outage_of(&["a"])), -350);
+        earlier.headline.since = SINCE - 400_000;
         live.incidents.publish(Vec::new(), vec![earlier.into()]);
         let report = live.incident_report(&of_service("app", outage_of(&["a"])));
         assert_eq!(report.tried.unwrap().text, format!("the agent restarted app {times}"));

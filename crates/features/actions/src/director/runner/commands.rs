@@ -1,9 +1,12 @@
 //! Finds the candidates for a command or a webhook, and has its [`Selection`] decide.
 
-use std::collections::{HashMap, HashSet};
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
 
 use heartprobe_live::{events::Subject, parent_windows::ParentWindows};
-use heartprobe_time::nanos;
+use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::verdict::State;
 
 use super::{
@@ -18,6 +21,7 @@ use crate::{
         awaited::AwaitedServices,
         limits::RuleDecision,
         selection::{Candidate, Candidates, Selection},
+        silence::SharedSilence,
     },
 };
 
@@ -26,8 +30,8 @@ struct Inputs {
     wait: Option<u64>,
     /// Each with whether the window of a parent covers it.
     matches: Vec<(RuleReading, bool)>,
-    /// Those of them that get no action because their whole group is silent.
-    spared: Vec<SubjectIndex>,
+    /// The positions of those that get no action, because their whole group or path is silent.
+    spared: Vec<(usize, SharedSilence)>,
     lingering: Candidates,
 }
 
@@ -40,6 +44,9 @@ pub struct CommandWatch {
     /// The services that each failed host must report before its action ends. Empty unless the rule
     /// acts on zombie hosts.
     awaited: HashMap<Subject, AwaitedServices>,
+    /// When a webhook was last in effect for the shared silence of a group. It must not move on
+    /// from host to host while they return.
+    reported: HashMap<Arc<str>, Moment>,
 }
 
 impl CommandWatch {
@@ -60,10 +67,12 @@ impl CommandWatch {
         let matches = readings.filter(|reading| reading.reason.is_some());
         let matches = matches.map(|reading| (reading, parents.cover(overview, reading.host)));
         let matches: Vec<_> = matches.collect();
-        let spared = matches.iter().filter(|(reading, is_covered)| {
-            view.is_spared(reading) && !rule.waits(reading.in_window || *is_covered)
-        });
-        let spared: Vec<_> = spared.map(|(reading, _)| reading.index).collect();
+        let mut spared = Vec::new();
+        for (position, (reading, is_covered)) in matches.iter().enumerate() {
+            if !rule.waits(reading.in_window || *is_covered || reading.is_silenced) {
+                spared.extend(view.shared_silence(reading).map(|silence| (position, silence)));
+            }
+        }
         let is_current = |last: &Inputs| {
             let is_same = |(subject, last): &(_, _)| {
                 lingering(view, subject, self.awaited.get(subject)).as_ref() == Some(last)
@@ -78,6 +87,8 @@ impl CommandWatch {
             return None;
         }
 
+        let silent = spared.iter().map(|&(position, silence)| (&matches[position].0, silence));
+        let chosen = self.representatives(view, silent);
         let mut unmatched: HashSet<_> = self.selection.active().iter().collect();
         self.awaited.retain(|subject, _| unmatched.contains(subject));
         let acts_on_zombies = rule.lists(State::Zombie) && !rule.is_about_services();
@@ -88,7 +99,7 @@ impl CommandWatch {
                 let awaited = self.awaited.entry(subject.clone()).or_default();
                 awaited.note_failure(view.verdicts, reading.host, is_zombie);
             }
-            (unmatched.remove(&subject) || reading.has_evidence)
+            (unmatched.remove(&subject) || reading.has_evidence || chosen.contains(&reading.index))
                 .then(|| (subject, matching(view, reading, *is_covered)))
         });
         let mut candidates: Candidates = candidates.collect();
@@ -117,16 +128,56 @@ impl CommandWatch {
             selection.watch(wait, groups, &candidates, now);
             leader.decide(rule.limits, wait, groups, &candidates, now)
         };
-        let subjects = spared.iter().filter_map(|index| index.subject(&overview.fleet));
-        for subject in subjects.filter(|subject| !selection.active().contains(subject)) {
-            // The rule would not act on a group's only member in any case.
-            let group = groups.get(&subject.target().group);
-            let is_alone = group.is_some_and(|group| group.members == 1);
-            decision
-                .hold_back(&subject, if is_alone { RuleLimit::AtMost } else { RuleLimit::NoneUp });
+        if spared.is_empty() {
+            self.reported.clear();
+        }
+        for subject in chosen.iter().filter_map(|index| index.subject(&overview.fleet)) {
+            if selection.active().contains(&subject) {
+                self.reported.insert(subject.target().group.clone(), now);
+            }
+        }
+        for &(position, silence) in &spared {
+            if let Some(subject) = matches[position].0.index.subject(&overview.fleet)
+                && !selection.active().contains(&subject)
+            {
+                // The rule would not act on a group's only member in any case.
+                let group = groups.get(&subject.target().group);
+                let is_alone = group.is_some_and(|group| group.members == 1);
+                decision
+                    .hold_back(&subject, if is_alone { RuleLimit::AtMost } else { silence.limit });
+            }
         }
         self.inputs = Some(Inputs { wait, matches, spared, lingering });
         Some(decision)
+    }
+
+    /// Returns the subjects for which a webhook starts in a shared silence: one of each group.
+    fn representatives<'a>(
+        &self,
+        view: &RuleView<'_>,
+        spared: impl Iterator<Item = (&'a RuleReading, SharedSilence)>,
+    ) -> HashSet<SubjectIndex> {
+        if !view.verdicts.rule.reports_shared_silence() {
+            return HashSet::new();
+        }
+        let mut by_group = HashMap::new();
+        // A host that was dead long before does not speak for this outage.
+        for (reading, silence) in
+            spared.filter(|(reading, silence)| reading.verdict.since() >= silence.since)
+        {
+            let Some(subject) = reading.index.subject(&view.verdicts.overview.fleet) else {
+                continue;
+            };
+            let group = subject.target().group.clone();
+            if self.selection.active().contains(&subject) {
+                by_group.insert(group, reading.index);
+            } else if reading.has_own_evidence
+                && self.reported.get(&group).is_none_or(|&at| at < silence.since)
+            {
+                by_group.entry(group).or_insert(reading.index);
+            }
+        }
+        by_group.into_values().collect()
     }
 }
 
@@ -137,9 +188,9 @@ fn matching(view: &RuleView<'_>, reading: &RuleReading, is_covered_by_parent: bo
     let since =
         if reading.reason == Some(ReportedState::Lossy) { now } else { reading.verdict.since() };
     Candidate {
-        since: (!rule.waits(in_maintenance)).then_some(since),
+        since: (!rule.waits(in_maintenance) && !reading.is_silenced).then_some(since),
         is_planned: in_maintenance && rule.states.contains(&ReportedState::Maintenance),
-        is_down_in_window: is_down_in_window(view, reading),
+        is_known_down: is_known_down(view, reading),
         ..Candidate::default()
     }
 }
@@ -174,13 +225,13 @@ fn lingering(
     let recovery = view.coverage.groups.get(group).map_or(0, |group| group.recovery);
     (!is_up || flaps()).then(|| Candidate {
         is_up: is_up && now.since(reading.verdict.since()) >= recovery,
-        is_down_in_window: is_down_in_window(view, &reading),
+        is_known_down: is_known_down(view, &reading),
         ..Candidate::default()
     })
 }
 
-fn is_down_in_window(view: &RuleView<'_>, reading: &RuleReading) -> bool {
-    reading.in_window
+fn is_known_down(view: &RuleView<'_>, reading: &RuleReading) -> bool {
+    (reading.in_window || reading.is_silenced)
         && match reading.verdict.state() {
             State::Dead | State::Zombie => true,
             // A zombie that is switched off passes through this state.

@@ -51,7 +51,11 @@ impl IncidentWatch {
             ActionPhase::Start => {
                 !journal.is_final(event) && !board.has_ended_elsewhere(&event.target)
             }
-            ActionPhase::End => event.is_final() || !board.is_open_elsewhere(&event.target),
+            ActionPhase::End => {
+                event.is_final()
+                    || self.notices.is_muted(&event.target)
+                    || !board.is_open_elsewhere(&event.target)
+            }
         });
         due.retain(|event| self.may_report(event));
         if !leads {
@@ -90,7 +94,11 @@ impl IncidentWatch {
         leads: bool,
         now: Moment,
     ) -> bool {
-        let is_needless = self.notices.is_recovering(&orders.newest.target)
+        let id = &orders.newest.target;
+        let mut waiting = orders.waiting.iter().filter_map(|event| event.incident.as_deref());
+        let is_muted =
+            self.notices.is_muted(id) && waiting.all(|notice| notice.silence().is_none());
+        let is_needless = (is_muted || self.notices.is_recovering(id))
             && orders.newest.action == ActionPhase::Start
             && rule.recovery_cancels_start(orders);
         self.may_report(&orders.newest)

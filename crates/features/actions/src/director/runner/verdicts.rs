@@ -20,6 +20,8 @@ use crate::{
     kinds::rule_targets::RuleTargets,
 };
 
+const WAITS: &str = "the rule waits, because the fault may be in the monitor or the network";
+
 /// A load balancer needs a set of hosts, and a command needs a history.
 enum Decider {
     Balancer(Box<BalancerWatch>),
@@ -34,10 +36,10 @@ pub struct VerdictWatch {
     renewed: Arc<Fleet>,
     /// `None` if the rule has changed.
     coverage: Option<RuleCoverage>,
-    /// The groups that have reached `at_most`, each with whether none of its hosts is up.
-    full: BTreeMap<Arc<str>, bool>,
+    /// The groups that have reached `at_most`, or wait for a shared failure.
+    full: BTreeMap<Arc<str>, RuleLimit>,
     /// How many subjects are skipped because of `at_most` and `per_minute`, and how many of the
-    /// first because no host is up.
+    /// first because of a shared failure.
     skipped: [usize; 3],
     /// The same for people. Followers have these too.
     pub limit_notes: Vec<String>,
@@ -174,7 +176,7 @@ impl VerdictWatch {
         }
         self.limit_notes = limit_notes(rule, &decision, &self.fleet);
         let held_back = std::mem::take(&mut decision.held_back);
-        let none_up = held_back.iter().filter(|(_, limit)| *limit == RuleLimit::NoneUp).count();
+        let none_up = held_back.iter().filter(|(_, limit)| limit.is_for_shared_failure()).count();
         self.effects = (!rule.dry_run).then(|| self.effects_of(rule, held_back));
         if wait.is_none() {
             self.full.clear();
@@ -225,7 +227,7 @@ impl VerdictWatch {
     ) -> bool {
         let subject = event.subject();
         let known = RuleVerdicts { rule, overview, now }.find(&subject);
-        if !known.is_some_and(|known| rule.may_begin(&known)) {
+        if !known.is_some_and(|known| rule.may_begin(overview, &subject, &known)) {
             return false;
         }
         // A command may restart the host, so it must not run while the monitor cannot tell that the host is down.
@@ -242,7 +244,9 @@ impl VerdictWatch {
         let service = services.find(|(_, service)| event.service.as_deref() == Some(&service.name));
         let state = event.to.state().unwrap_or_default();
         let service = service.map(|(_, service)| service);
+        let waits = rule.awaits_others(&observation.silence, index, state, now);
         rule.has_evidence(observation, (index, service), state, now)
+            && (!waits || rule.reports_shared_silence())
     }
 }
 
@@ -251,15 +255,15 @@ fn warn_of_limit(
     rule: &ActionRule,
     coverage: &RuleCoverage,
     decision: &RuleDecision,
-    full: &mut BTreeMap<Arc<str>, bool>,
+    full: &mut BTreeMap<Arc<str>, RuleLimit>,
 ) {
     let name = &rule.name;
     let at_most = rule.limits.at_most;
     let mut before = std::mem::take(full);
     for (group, more) in &decision.over_at_most {
-        let is_none_up = decision.none_up.contains(group);
-        full.insert(group.clone(), is_none_up);
-        if before.remove(group) == Some(is_none_up) {
+        let limit = decision.limit_of(group);
+        full.insert(group.clone(), limit);
+        if before.remove(group) == Some(limit) {
             continue;
         }
         let covered = coverage.groups.get(group);
@@ -267,7 +271,11 @@ fn warn_of_limit(
             tracing::error!(rule = %name, %group,
                 "action {name}: it never acts on the last target of a group, and {group} has only one: write at_most: 100% to act on it"
             );
-        } else if is_none_up {
+        } else if limit == RuleLimit::MassFailure {
+            tracing::error!(rule = %name, %group,
+                "action {name}: hosts of group {group} are part of a mass failure, so {WAITS}"
+            );
+        } else if limit == RuleLimit::NoneUp {
             tracing::error!(rule = %name, %group,
                 "action {name}: no host of group {group} is up, so {}",
                 none_up_effect(rule, decision, "its ")
@@ -279,8 +287,8 @@ fn warn_of_limit(
             );
         }
     }
-    for (group, was_none_up) in before {
-        if was_none_up {
+    for (group, limit) in before {
+        if limit.is_for_shared_failure() {
             tracing::info!(rule = %name, %group, "action {name}: the rule no longer waits for group {group}");
         } else {
             tracing::info!(rule = %name, %group, "action {name}: group {group} is within at_most {at_most}% again");
@@ -293,7 +301,7 @@ fn none_up_effect(rule: &ActionRule, decision: &RuleDecision, determiner: &str) 
     if rule.action.policy().steers {
         format!("{determiner}{} stay in service", decision.spared())
     } else {
-        "the rule waits, because the fault may be in the monitor or the network".to_owned()
+        WAITS.to_owned()
     }
 }
 
@@ -318,15 +326,19 @@ fn limit_notes(rule: &ActionRule, decision: &RuleDecision, fleet: &Fleet) -> Vec
     let mut notes = Vec::new();
     let at_most = format!("its limit at_most of {}% is reached", limits.at_most);
     let none_up = format!("no {noun} there is up, so {}", none_up_effect(rule, decision, ""));
-    for (is_none_up, reason) in [(false, at_most), (true, none_up)] {
+    let mass_failure = format!("they are part of a mass failure, so {WAITS}");
+    for (meant, reason) in [
+        (RuleLimit::AtMost, at_most),
+        (RuleLimit::NoneUp, none_up),
+        (RuleLimit::MassFailure, mass_failure),
+    ] {
         let groups = decision.over_at_most.iter();
-        let groups = groups.filter(|(group, _)| decision.none_up.contains(*group) == is_none_up);
+        let groups = groups.filter(|(group, _)| decision.limit_of(group) == meant);
         let (groups, counts): (Vec<_>, Vec<usize>) = groups.unzip();
         if !groups.is_empty() {
             let groups = text::names(groups.iter().map(ToString::to_string), MAX_NAMED);
             let hosts = names(&|subject, limit| {
-                limit != RuleLimit::PerMinute
-                    && decision.none_up.contains(&subject.target().group) == is_none_up
+                limit != RuleLimit::PerMinute && decision.limit_of(&subject.target().group) == meant
             });
             notes.push(format!(
                 "{} of {groups}: {reason} ({hosts})",

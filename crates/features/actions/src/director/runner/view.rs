@@ -17,7 +17,7 @@ use probe_common::index::{ServiceIndex, TargetIndex};
 
 use crate::{
     ReportedState, RuleCoverage,
-    decision::{announcements::RuleVerdicts, observation::Observation},
+    decision::{announcements::RuleVerdicts, observation::Observation, silence::SharedSilence},
 };
 
 /// A subject without its name, so that a poll can find and compare those of a dead site cheaply.
@@ -54,6 +54,7 @@ impl SubjectIndex {
 
 /// What a rule knows of a subject.
 #[derive(Clone, Copy, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct RuleReading {
     pub index: SubjectIndex,
     pub host: TargetIndex,
@@ -62,10 +63,14 @@ pub struct RuleReading {
     /// Whether only an announced restart gives it that verdict.
     pub is_restarting: bool,
     pub in_window: bool,
+    /// Whether a silence holds the rule back. Load balancers do not notice silences.
+    pub is_silenced: bool,
     /// Why it matches the rule.
     pub reason: Option<ReportedState>,
     /// Whether it matches, and the rule [has evidence](crate::ActionRule::has_evidence) for that.
     pub has_evidence: bool,
+    /// Whether it would have, if no other host were silent.
+    pub has_own_evidence: bool,
 }
 
 pub struct RuleView<'a> {
@@ -184,23 +189,29 @@ impl<'a> RuleView<'a> {
         let silence = &self.observation.silence;
         let may_be_first =
             rule.doubts(state) && silence.may_be_first(host, service, verdict, verdicts.now);
+        let has_own_evidence = reason.is_some()
+            && !may_be_first
+            && rule.has_evidence(self.observation, subject, state, verdicts.now);
         Some(RuleReading {
             index,
             host,
             verdict,
             is_restarting: verdict != announced && !is_critical,
             in_window,
+            is_silenced: rule.is_silenced(overview, host, service),
             reason,
-            has_evidence: reason.is_some()
-                && !may_be_first
-                && rule.has_evidence(self.observation, subject, state, verdicts.now),
+            has_evidence: has_own_evidence
+                && !rule.awaits_others(silence, host, state, verdicts.now),
+            has_own_evidence,
         })
     }
 
-    /// Returns whether a subject matches, but the rule waits because its whole group is silent.
-    pub fn is_spared(&self, reading: &RuleReading) -> bool {
-        self.observation.silence.is_silent(reading.host)
-            && self.verdicts.rule.doubts(reading.verdict.state())
+    /// Returns the silence of a whole group or path for which the rule spares a matching subject.
+    pub fn shared_silence(&self, reading: &RuleReading) -> Option<SharedSilence> {
+        if !self.verdicts.rule.doubts(reading.verdict.state()) {
+            return None;
+        }
+        self.observation.silence.shared_by(reading.host)
     }
 
     fn is_host_in_window(&self, host: TargetIndex) -> bool {

@@ -36,7 +36,7 @@ impl<'a> OrderWriter<'a> {
             return;
         };
         let renewed = before.clone().about(&overview.fleet, known.target);
-        let waits = self.rule.waits(known.maintenance.is_some());
+        let waits = self.rule.waits_for(overview, subject, &known);
         if waits || !self.rule.action.distinguishes(before, &renewed) {
             return;
         }
@@ -47,11 +47,9 @@ impl<'a> OrderWriter<'a> {
 
     /// Adds another order if the state of a target that the rule acts on has changed.
     pub fn follow(&mut self, overview: &Overview<'_>, subject: &Subject) {
-        let reason = self.verdicts(overview).find(subject).and_then(|known| {
-            let in_maintenance = known.maintenance.is_some();
-            let reason = self.rule.reason_for(&known);
-            reason.filter(|_| !self.rule.waits(in_maintenance))
-        });
+        let known = self.verdicts(overview).find(subject);
+        let known = known.filter(|known| !self.rule.waits_for(overview, subject, known));
+        let reason = known.and_then(|known| self.rule.reason_for(&known));
         let reported = self.orders.newest(subject).map(|order| order.to);
         if reason.is_some() && reported != reason {
             let from = reported.and_then(ReportedState::state);

@@ -1,4 +1,8 @@
 //! The restarts that are under way. A second one would stop the process that the first is starting.
+//!
+//! A restart is killed after 10 min, or after `wait` if that is longer. If systemd is already
+//! starting the unit, as after a boot, the agent waits just as long for that start, which does not
+//! count towards `per_hour`.
 
 use std::{collections::HashMap, time::Duration};
 

@@ -112,12 +112,15 @@ struct Domain {
     last_death: u64,
     last_up: u64,
     none_up: Option<u64>,
+    /// When `none_up` last grew.
+    last_short: u64,
     emergency: u64,
 }
 
 #[derive(Debug, Default)]
 pub struct Checker {
     pub resolve_after: u64,
+    pub is_cluster: bool,
     debts: Vec<Debt>,
     domains: BTreeMap<usize, Domain>,
 }
@@ -273,8 +276,10 @@ impl Checker {
     ) -> Result<(), String> {
         let page = &firing[id];
         let [down, size] = page.total().unwrap_or([1, 1]);
+        let is_cut_off =
+            self.is_cluster && page.scope.starts_with("parent=") && page.cause.contains("behind ");
         let window = match page.hosts.len() {
-            _ if 2 * down >= size => TOGETHER,
+            _ if 2 * down >= size || is_cut_off => TOGETHER,
             1_000.. => 5,
             _ => 0,
         };
@@ -409,6 +414,12 @@ impl Checker {
             }) > 0
             {
                 domain.none_up = domain.none_up.map(|time| time + STRIDE);
+                domain.last_short = now;
+            } else if now >= domain.last_short + self.resolve_after
+                && count(number, &|host, _| host.is_listed && host.is_in_maintenance) > 0
+            {
+                // As for a host, a long maintenance ends the sum of earlier outages.
+                domain.none_up = domain.none_up.map(|_| 0);
             }
             if domain.none_up > Some(300 + 2 * AT_ONCE) {
                 return Err(format!("no host of a group is up: {in_domain:?}"));

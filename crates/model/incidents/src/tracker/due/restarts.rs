@@ -1,4 +1,7 @@
 //! Hosts that came back before they were announced.
+//!
+//! When three hosts of a group have come back without a page within ten minutes, one warning counts
+//! them. It ends ten minutes after the last one.
 
 use std::collections::BTreeMap;
 

@@ -242,7 +242,7 @@ fn unreported<'a>(
     }
     let mut due: BTreeMap<_, _> =
         due.into_values().map(|shortage| (&*shortage.group.name, shortage)).collect();
-    for open in facts.open {
+    for open in facts.open.iter().filter(|open| !open.has_lost_its_silence()) {
         if !due.is_empty() && open.headline().is_outage_of_hosts() {
             let groups = &open.incident.groups;
             let named: Vec<_> = if groups.len() < due.len() {

@@ -252,8 +252,7 @@ impl Waiting {
         wanted: impl Fn(&Candidate) -> bool,
     ) -> Vec<TargetIndex> {
         let hosts = self.iter().filter(|&(host, candidate)| {
-            let is_zombie = || candidate.topic == Topic::ZOMBIE && clocks.is_zombie_of(host, topic);
-            wanted(candidate) && (candidate.topic == *topic || is_zombie())
+            wanted(candidate) && clocks.is_part_of(host, &candidate.topic, topic)
         });
         hosts.map(|(host, _)| host).collect()
     }

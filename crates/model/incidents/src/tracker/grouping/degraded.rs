@@ -1,5 +1,9 @@
 //! Incidents of hosts that are in service, but lossy, slow, flapping or disputed. These symptoms
 //! appear gradually, so an incident takes in further hosts of its scope for as long as it lasts.
+//!
+//! When an incident has grown to four times its first size, and by at least ten hosts, a new one
+//! takes over and alerts again. After an outage, such a symptom gets its own incident only after
+//! `resolve_after`, because the outage may be its cause.
 
 use foldhash::HashMap;
 use probe_common::index::TargetIndex;

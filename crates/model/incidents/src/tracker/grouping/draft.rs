@@ -75,6 +75,7 @@ pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
     }
     let service = topic.service.as_deref().map(str::to_owned);
     labels.extend(service.clone().map(|service| ("service".to_owned(), service)));
+    let further = further_services(facts, decision);
     let (cause, mut stated) = match (pattern.ticket(), measured) {
         (Some(ticket), _) => (ticket.to_owned(), IncidentFacts::default()),
         (None, Some(measured)) => {
@@ -84,12 +85,11 @@ pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
             };
             (measured.to_string(), stated)
         }
-        (None, None) => full_cause(facts, decision, total),
+        (None, None) => full_cause(facts, decision, total, &further),
     };
     stated.ambiguous = matches!(scope, IncidentScope::Target(id) if facts.fleet.is_ambiguous(&id.group, &id.target));
     let symptoms = hosts.iter().filter_map(|&host| facts.clocks.symptom(host));
     let times = symptoms.map(|symptom| symptom.since).chain(removed().map(|host| host.since));
-    let further = further_services(facts, decision);
     Headline {
         service,
         further_services: further.into_iter().map(|(name, _)| name).collect(),
@@ -139,7 +139,12 @@ fn replaced(facts: &Facts<'_>, decision: &Decision) -> u32 {
 /// Returns how a host is named in a cause.
 type Naming<'a> = &'a dyn Fn(TargetId) -> String;
 
-fn full_cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> (String, IncidentFacts) {
+fn full_cause(
+    facts: &Facts<'_>,
+    decision: &Decision,
+    total: u32,
+    further: &[(String, u32)],
+) -> (String, IncidentFacts) {
     let wrong_key = most_have(facts, &decision.hosts, Cause::has_wrong_key);
     // The verdict on the only service of one host already says what is missing.
     let has_verdict = decision.is_single() && decision.topic.service.is_some();
@@ -148,7 +153,7 @@ fn full_cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> (String, In
         && heartbeats::are_missing(facts, &decision.topic, &decision.hosts);
     let write = |naming: Naming<'_>| {
         let (opening, dead_services) = cause_with_services(facts, decision, total, naming);
-        let further_services = further_services(facts, decision);
+        let further_services = further.to_vec();
         let explanation =
             Explanation { opening, dead_services, further_services, wrong_key, no_heartbeats };
         explanation.write(MAX_NAMES)

@@ -61,20 +61,20 @@ impl Latecomers {
     /// Returns the hosts that belong to the incident at this position, and still wait.
     pub fn of(&self, facts: &Facts<'_>, at: usize) -> Vec<TargetIndex> {
         let open = &facts.open[at];
-        let headline = facts.open[at].headline();
+        let headline = open.headline();
+        let topic = Topic::of(headline);
         let mut members = if headline.is_single() {
-            let machine = open
-                .affected()
-                .next()
-                .map(|host| machines::key(facts.fleet, &Topic::of(headline), host));
+            let machine =
+                open.affected().next().map(|host| machines::key(facts.fleet, &topic, host));
             let first = self.machines.partition_point(|entry| Some(entry.0) < machine);
             let same = self.machines[first..].iter().take_while(|entry| Some(entry.0) == machine);
             same.map(|entry| entry.1).collect()
         } else {
             scopes::within(facts, headline, &self.hosts)
         };
-        members
-            .retain(|&host| belongs_to(facts, open, host) && facts.known.reaches(headline, host));
+        members.retain(|&host| {
+            belongs_to(facts, open, &topic, host) && facts.known.reaches(headline, host)
+        });
         let named = &open.incident.services;
         let is_named =
             |name: &str| named.contains(name) || headline.service.as_deref() == Some(name);
@@ -90,7 +90,7 @@ impl Latecomers {
     }
 }
 
-fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool {
+fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, topic: &Topic, host: TargetIndex) -> bool {
     let headline = open.headline();
     let Some(candidate) = facts.waiting.get(host) else {
         return false;
@@ -99,12 +99,9 @@ fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool
     let is_rejected = (headline.kind, candidate.topic.kind)
         == (IncidentKind::Down, IncidentKind::Zombie)
         && facts.clocks.owes(host, ServiceFault::PROBE);
-    let is_zombie_of_it = (headline.kind, candidate.topic.kind)
-        == (IncidentKind::Service, IncidentKind::Zombie)
-        && facts.clocks.is_zombie_of(host, &Topic::of(headline));
+    let has_its_symptom = facts.clocks.is_part_of(host, &candidate.topic, topic);
     // In a mass failure, most hosts end here, before anything else of them is read.
-    if !candidate.topic.matches(headline) && !is_rejected && !is_zombie_of_it || open.has_host(host)
-    {
+    if !has_its_symptom && !is_rejected || open.has_host(host) {
         return false;
     }
     let past = facts.clocks.history(host).past;
@@ -122,6 +119,9 @@ fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool
                 && past == Past::Unknown
                 && is_undated(facts, host)
         }
+        _ if follows_silence(facts, open, host) && !(was_missed && is_undated(facts, host)) => {
+            false
+        }
         _ if !candidate.topic.kind.is_outage() => {
             let is_late = facts.clock <= open.opened + verdict_window(facts, host) / 4;
             is_late || reported_half(headline) || candidate.need == Need::Orphan
@@ -133,6 +133,16 @@ fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool
         Need::Failure | Need::Elastic => is_recent && has_one_cause,
         Need::Orphan | Need::StillDown => has_one_cause,
     }
+}
+
+/// Returns whether a host has failed after somebody silenced an incident, and so is news to them.
+fn follows_silence(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool {
+    let Some(silence) = &open.incident.silence else {
+        return false;
+    };
+    let failed = facts.clocks.get(host).and_then(|state| state.failed);
+    let failed = failed.or_else(|| facts.waiting.waits_since(host)).unwrap_or(facts.clock);
+    failed + facts.step.age_of(silence.since) > facts.clock
 }
 
 /// Returns whether a page reported at least half of a shared scope as down.

@@ -17,7 +17,7 @@ pub fn key(fleet: &Fleet, topic: &Topic, host: TargetIndex) -> Machine {
     match topic.kind {
         IncidentKind::Down => Ok((address.ip(), 0)),
         // Virtual hosts and URLs behind one port fail separately.
-        IncidentKind::Zombie if fleet.class_of(target).http.is_some() => Err(host),
+        IncidentKind::Zombie if fleet.class_of(target).query.is_some() => Err(host),
         _ => Ok((address.ip(), address.port())),
     }
 }

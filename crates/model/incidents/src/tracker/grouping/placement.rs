@@ -161,7 +161,7 @@ fn same_scope(
         let headline = open.headline();
         (headline.pattern, &headline.scope) == (draft.pattern, &draft.scope)
             && topic.matches(headline)
-            && !open.wave.is_absorbed
+            && open.can_grow()
             && facts.known.audience_of(headline).owner == owner
             && fits(headline)
     })

@@ -121,7 +121,8 @@ pub fn by_symptom(
     // The page of a service takes along the zombies that lack it.
     let mut zombies = topics.remove(&Topic::ZOMBIE).unwrap_or_default();
     for (topic, hosts) in &mut topics {
-        hosts.extend(zombies.extract_if(.., |&mut host| facts.clocks.is_zombie_of(host, topic)));
+        let lacks_it = |host: &mut _| facts.clocks.is_part_of(*host, &Topic::ZOMBIE, topic);
+        hosts.extend(zombies.extract_if(.., lacks_it));
         sort(hosts);
     }
     if !zombies.is_empty() {

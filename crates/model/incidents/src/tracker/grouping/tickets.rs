@@ -51,7 +51,7 @@ pub fn of_restarts(facts: &Facts<'_>, hosts: &[TargetIndex]) -> Option<Placement
         (headline.pattern, &headline.scope) == (Pattern::Restarts, &scope)
             && facts.known.reaches(headline, hosts[0])
     };
-    if let Some(at) = facts.open.iter().rposition(|open| fits(open.headline())) {
+    if let Some(at) = facts.open.iter().rposition(|open| open.can_grow() && fits(open.headline())) {
         return Some(Placement::Join(at));
     }
     if let Some(offer) = facts.offers.iter().position(fits) {

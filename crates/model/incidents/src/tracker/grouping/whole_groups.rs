@@ -130,6 +130,7 @@ pub fn place(facts: &Facts<'_>, mut decision: Decision, has_room: bool) -> (Plac
     let audience = facts.known.audience_of(&first);
     let earlier = facts.open.iter().filter(|open| {
         open.has_several_groups()
+            && !open.incident.is_muted()
             && facts.known.audience_of(open.headline()).owner == audience.owner
     });
     let previous = earlier.clone().rfind(|open| {

@@ -1,9 +1,11 @@
-//! Keeps the most common reason of an incident's failed checks up to date. A later reason is only
-//! in the sentence, so it changes no label and decides nothing.
+//! Keeps the reason of an incident's failed checks or probe up to date. A later reason is only in
+//! the sentence, so it changes no label and decides nothing.
 
 use std::{cmp::Reverse, time::Duration};
 
-use heartprobe_verdicts::{agent_note::REPEAT_INTERVAL, check_failure::FailedCheck};
+use heartprobe_verdicts::{
+    agent_note::REPEAT_INTERVAL, cause::CauseKind, check_failure::FailedCheck,
+};
 use probe_common::index::TargetIndex;
 
 use super::{figures::note_crash_loop, ledger::Ledger};
@@ -27,6 +29,9 @@ const GRACE: Duration = Duration::from_secs(4);
 
 pub fn update(step: &Step<'_>, ledger: &mut Ledger, clocks: &Clocks) {
     let Times { clock, watching, .. } = ledger.times();
+    for open in &mut ledger.open {
+        follow_probe(step, open);
+    }
     if step.view.fleet().services.is_empty() {
         return;
     }
@@ -46,6 +51,25 @@ pub fn update(step: &Step<'_>, ledger: &mut Ledger, clocks: &Clocks) {
             read(step, open, clocks, clock, watching);
         }
         remember(open);
+    }
+}
+
+/// Notes why the probe of an incident's only host fails now. A refused port can turn into an error
+/// status without a change of the verdict.
+fn follow_probe(step: &Step<'_>, open: &mut OpenIncident) {
+    let is_of_probe = |kind| matches!(kind, CauseKind::PortClosed | CauseKind::Failed);
+    let facts = &open.headline().facts;
+    if !open.headline().is_single() || !facts.kind.is_some_and(is_of_probe) {
+        return;
+    }
+    let cause = open.affected().next().and_then(|host| step.view.cause(host));
+    let Some(cause) = cause.filter(|cause| is_of_probe(cause.kind())) else {
+        return;
+    };
+    let is_first = open.headline().lasting_cause().starts_with(&cause.words());
+    let later = (!is_first).then(|| cause.to_string());
+    if later != open.incident.later_cause {
+        open.edit().later_cause = later;
     }
 }
 

@@ -9,7 +9,7 @@ use std::{
 use heartprobe_fleet::{Fleet, TargetId};
 use probe_common::siphash::identity;
 
-use super::{ledger::Ledger, members, table};
+use super::{ledger::Ledger, members, silences, table};
 use crate::{
     Finding, Headline, IncidentKind, IncidentScope, Severity,
     text::number,
@@ -90,18 +90,23 @@ pub fn open_unwatched(step: &Step<'_>, ledger: &mut Ledger) -> Changes {
     let scope = IncidentScope::Unwatched(Finding::QUORUM.to_owned());
     let mut lost = step.view.findings();
     lost.retain(|finding| finding.kind == IncidentKind::Unwatched && finding.id == Finding::QUORUM);
-    let is_open = ledger.open.iter().any(|open| open.headline().scope == scope);
-    let Some(finding) = lost.first().filter(|_| !is_open) else {
+    let mut is_open = false;
+    for open in ledger.open.iter_mut().filter(|open| open.headline().scope == scope) {
+        silences::end_if_removed(step, open, ledger.clock);
+        is_open |= !open.has_lost_its_silence();
+    }
+    if !is_open && let Some(finding) = lost.first() {
+        ledger.offers.clear();
+        let mut run = Intake {
+            step,
+            ledger,
+            failing: &[(key(finding.kind, &finding.id), finding)].into(),
+            waiting: &mut HashMap::new(),
+        };
+        run.open_new(vec![finding]);
+    } else if !silences::begin(step, &mut ledger.open) {
         return Changes::default();
-    };
-    ledger.offers.clear();
-    let mut run = Intake {
-        step,
-        ledger,
-        failing: &[(key(finding.kind, &finding.id), finding)].into(),
-        waiting: &mut HashMap::new(),
-    };
-    run.open_new(vec![finding]);
+    }
     ledger.publish(step)
 }
 
@@ -157,12 +162,22 @@ fn findings_of<'a>(open: &OpenIncident, failing: &Failing<'a>) -> Vec<&'a Findin
 /// closing message.
 fn describe(open: &mut OpenIncident, failing: &Failing<'_>, fleet: &Fleet) {
     let findings = findings_of(open, failing);
+    let reasons = match findings.first() {
+        Some(finding) => finding.reasons.or(open.incident.reasons),
+        None => open.incident.reasons.and(Some(0)),
+    };
+    if reasons != open.incident.reasons {
+        open.edit().reasons = reasons;
+    }
     let detail = match &findings[..] {
         // The closing message is about all hosts of the page, and not about the last to return.
         [] if open.headline().kind == IncidentKind::Unwatched => open.headline().cause.clone(),
         [] => return,
         [finding, ..] if !open.headline().scope.has_waves() => {
             note_targets(open, finding, fleet);
+            if finding.facts.time != open.incident.finding_time {
+                open.edit().finding_time.clone_from(&finding.facts.time);
+            }
             let explanation = finding.facts.explanation.as_ref();
             explanation.unwrap_or(&finding.summary).clone()
         }
@@ -227,7 +242,7 @@ impl<'b> Intake<'_, 'b> {
             // Once most have recovered, the page covers only a relapse, until that has lasted.
             let is_most = 2 * (open.count() + findings.len() as u32) > open.incident.peak;
             is_most
-                && !open.wave.is_absorbed
+                && open.can_grow()
                 && open.wave.last_arrival.is_some_and(is_recent)
                 && open.rows.values().all(|row| !row.state.is_owed())
         };

@@ -8,7 +8,7 @@ use std::{
 
 use probe_common::index::TargetIndex;
 
-use super::{remainder, table};
+use super::{remainder, silences, table};
 use crate::{
     Headline, Incident, Milestone, Pattern, summary_label,
     text::{self, Locale},
@@ -18,10 +18,6 @@ use crate::{
         values::{Changes, Clock, OpenIncident, Role, START, Step, Times},
     },
 };
-
-/// Of two incidents for one outage that opened within this time, the first stays. Otherwise the
-/// older one is left over from an earlier outage.
-const RACE: Duration = Duration::from_secs(30);
 
 /// How many ended incidents are recognised if another monitor still has them open.
 const REMEMBERED: usize = 1_000;
@@ -54,6 +50,8 @@ impl Ledger {
         let absorbed: HashSet<_> = absorbed.cloned().collect();
         for open in &mut open {
             open.wave.is_absorbed = absorbed.contains(&open.headline().id);
+            // Commands must wait even before the first step.
+            open.edit().silenced_faults = open.silenced_faults();
         }
         Self {
             locale,
@@ -245,6 +243,7 @@ impl Ledger {
 
     /// Updates what readers see, and ends the incidents that have no members left.
     pub fn publish(&mut self, step: &Step<'_>) -> Changes {
+        silences::begin(step, &mut self.open);
         let time = step.time;
         let mut opened = Vec::new();
         let mut is_any_over = false;
@@ -301,11 +300,15 @@ impl Ledger {
     }
 }
 
-/// Returns whether an open incident of another monitor replaces one here.
+/// Returns whether an open incident of another monitor replaces one here. Of twins, the first
+/// stays.
 fn supersedes(peer: &Headline, own: &Headline) -> bool {
-    let is_race = Duration::from_millis(peer.opened.abs_diff(own.opened)) <= RACE;
     let rank = |one: &Headline| (one.is_of_follower, one.opened, one.id.clone());
-    peer.is_alike(own) && if is_race { rank(peer) < rank(own) } else { peer.opened > own.opened }
+    if peer.is_twin_of(own) {
+        rank(peer) < rank(own)
+    } else {
+        peer.is_alike(own) && peer.opened > own.opened
+    }
 }
 
 /// Updates what readers see.
@@ -321,23 +324,25 @@ fn show_changes(open: &mut OpenIncident, clock: Clock, time: u64, locale: &Local
         Pattern::Restarts => Arc::default(),
         _ => open.members().filter(|member| member.is_affected).map(|member| member.key).collect(),
     };
+    let silenced_faults = open.silenced_faults();
     let incident = Arc::make_mut(&mut open.incident);
     if affected != incident.affected {
         incident.affected = affected;
         incident.peak = incident.peak.max(affected);
-        // They are back from maintenance.
+        // An older release has not saved which hosts it had counted.
         incident.withdrawn = incident.withdrawn.min(incident.peak - affected);
         // Members that stay down continue elsewhere, and must not prolong this outage.
         let end = incident.eased.filter(|_| !incident.successors.is_empty());
         incident.recovered = (affected == 0).then_some(end.unwrap_or(time));
         // An adopted incident has its first figure since it opened elsewhere.
         let time = if open.is_new { incident.headline.opened } else { time };
-        incident.add_milestone(Milestone { time, affected });
+        incident.add_milestone(Milestone { time, affected, has_withdrawn: incident.withdrawn > 0 });
     }
     if open.recovered.is_none() || incident.headline.pattern == Pattern::Restarts {
         incident.eased = None;
     }
     incident.keys = keys;
+    incident.silenced_faults = silenced_faults;
     locale.describe(incident, &open.detail, time);
     open.is_changed = false;
     open.shared = None;
@@ -349,6 +354,7 @@ fn close(mut open: OpenIncident, time: u64, locale: &Locale) -> Arc<Incident> {
     let time = time.max(incident.headline.opened);
     incident.affected = 0;
     incident.keys = Arc::default();
+    incident.silenced_faults = Arc::default();
     incident.recovered.get_or_insert(time);
     locale.describe(incident, &open.detail, time);
     open.incident

@@ -294,6 +294,9 @@ fn renumber(
         {
             open.edit().members.retain(|id| id.key() != row.key);
             open.note_target(fleet, target);
+            if open.withdrawn.remove(&row.key) {
+                open.withdrawn.insert(key);
+            }
             row.key = key;
         }
         let subject = kept.or(found).map_or(Subject::Key(row.key), Subject::Host);

@@ -32,7 +32,12 @@ pub fn refresh(
     verdict: impl Fn(&FaultId) -> Option<Clock>,
     mut read: impl FnMut(&OpenIncident, &FaultId, &Row) -> Reading,
 ) -> Refreshed {
-    let readings: Vec<_> = open.rows.iter().map(|(id, row)| read(open, id, row)).collect();
+    let failure = if open.has_lost_its_silence() { Reading::Outgrown } else { Reading::Fails };
+    let readings = open.rows.iter().map(|(id, row)| match read(open, id, row) {
+        Reading::Fails => failure,
+        reading => reading,
+    });
+    let readings: Vec<_> = readings.collect();
     let relapse = find_relapse(open, &readings, &verdict, clock, linger);
     open.relapse_end = match relapse {
         Relapse::Confirmed(until) => Some(until),
@@ -64,7 +69,7 @@ pub fn refresh(
             refreshed.touched.extend(id.host());
         }
         if before.is_affected() && !row.is_affected() && !row.state.is_owed() {
-            ended.push((id.subject, reading == Reading::Withdrawn));
+            ended.push((id.subject, row.key, reading == Reading::Withdrawn));
         }
         let was_paged = !before.state.has_worked() || matches!(before.state, State::Excused { .. });
         if was_paged && reading == Reading::Works {
@@ -78,11 +83,13 @@ pub fn refresh(
     refreshed
 }
 
-/// Gives the rows of these sorted hosts a second reading, which makes them owed.
+/// Gives the rows of these sorted hosts a second reading.
 pub fn mark(open: &mut OpenIncident, hosts: &[TargetIndex], reading: Reading, review: Review) {
     let rows = open.among(hosts).into_iter();
     // Another service of such a host may work.
-    let rows = rows.filter(|(_, id, row)| id.service().is_none() || row.is_failing());
+    let rows = rows.filter(|(_, id, row)| {
+        id.service().is_none() || row.is_failing() || reading == Reading::Works
+    });
     let ids: Vec<_> = rows.map(|(_, id, _)| id.clone()).collect();
     for id in ids {
         open.rows.entry(id).and_modify(|row| row.advance(reading, || None, review));
@@ -136,17 +143,18 @@ fn find_relapse(
     Relapse::Confirmed(verdicts.min().unwrap_or(clock) + linger)
 }
 
-/// Counts the subjects whose last affected row has `ended`, each with whether it was withdrawn.
-fn note_ends(open: &mut OpenIncident, ended: &[(Subject, bool)], (clock, time): (Clock, u64)) {
+/// Counts the subjects whose last affected row has `ended`, each with its key and whether it was
+/// withdrawn.
+fn note_ends(open: &mut OpenIncident, ended: &[(Subject, u64, bool)], (clock, time): (Clock, u64)) {
     let mut withdrawn = 0;
     let mut has_recovery = false;
     for rows in ended.chunk_by(|one, other| one.0 == other.0) {
-        let (subject, _) = rows[0];
+        let (subject, key, _) = rows[0];
         if open.rows_of(subject).any(|(_, row)| row.is_affected()) {
             continue;
         }
-        if rows.iter().any(|&(_, is_withdrawn)| is_withdrawn) {
-            withdrawn += 1;
+        if rows.iter().any(|&(.., is_withdrawn)| is_withdrawn) {
+            withdrawn += u32::from(open.withdrawn.insert(key));
         } else {
             has_recovery = true;
         }

@@ -1,7 +1,11 @@
 //! An open incident: a headline, and the rows that it counts or has counted. All stages may read
 //! it, and only the life cycle changes it.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use heartprobe_fleet::{Fleet, Target};
 use heartprobe_verdicts::check_failure::FailedCheck;
@@ -11,7 +15,7 @@ use super::{
     row::{Check, FaultId, Row, Subject},
     step::{Clock, START},
 };
-use crate::{Headline, Incident, Pattern, tracker::compat};
+use crate::{FaultKey, Headline, Incident, Pattern, tracker::compat};
 
 /// How many references it keeps.
 pub const REFERENCES: usize = 10;
@@ -57,6 +61,12 @@ pub struct Wave {
 pub struct OpenIncident {
     pub incident: Arc<Incident>,
     pub rows: BTreeMap<FaultId, Row>,
+    /// The keys of the members that have left without a recovery. Their rows may be gone.
+    pub withdrawn: BTreeSet<u64>,
+    /// Those that have worked since. They can fail again before their window ends.
+    pub repaired: BTreeSet<u64>,
+    /// When they are counted next.
+    pub recount_due: Clock,
     pub wave: Wave,
     /// Its members as other monitors get them; `None` after a change.
     pub shared: Option<Arc<crate::SharedMembers>>,
@@ -109,6 +119,9 @@ impl OpenIncident {
         let headline = &incident.headline;
         Self {
             rows,
+            withdrawn: BTreeSet::new(),
+            repaired: BTreeSet::new(),
+            recount_due: START,
             wave: Wave::default(),
             shared: None,
             began: START,
@@ -241,6 +254,29 @@ impl OpenIncident {
     pub fn is_live(&self, clock: Clock, window: Duration) -> bool {
         let is_recent = |last: Clock| clock.saturating_sub(last) <= window;
         self.takes_hosts() && self.wave.last_arrival.is_some_and(is_recent)
+    }
+
+    /// Returns whether somebody has ended its silence, so that it covers nothing any more.
+    pub fn has_lost_its_silence(&self) -> bool {
+        self.incident.is_muted() && self.incident.silenced().is_none()
+    }
+
+    /// Returns the faults that its silence covers, in ascending order.
+    pub fn silenced_faults(&self) -> Arc<[FaultKey]> {
+        // The rows of rolling restarts stay for a while, although their hosts work.
+        if self.incident.silenced().is_none() || self.headline().pattern == Pattern::Restarts {
+            return Arc::default();
+        }
+        let affected = self.rows.iter().filter(|(_, row)| row.is_affected());
+        let mut faults: Vec<_> =
+            affected.map(|(id, row)| (row.key, id.service().cloned())).collect();
+        faults.sort_unstable();
+        faults.into()
+    }
+
+    /// Returns whether it can stand for further faults of its scope, apart from late verdicts.
+    pub fn can_grow(&self) -> bool {
+        !self.wave.is_absorbed && !self.incident.is_muted()
     }
 
     /// Returns whether it has neither recovered nor been succeeded.

@@ -63,7 +63,7 @@ impl FaultId {
 pub enum Reading {
     Fails,
     /// It fails, and needs a page that this incident cannot give: a more urgent one, one for
-    /// another owner, or one for another cause.
+    /// another owner, one for another cause, or one that follows a silence.
     Outgrown,
     /// It fails, although most others have long recovered.
     LeftBehind,

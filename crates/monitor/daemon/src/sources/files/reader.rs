@@ -1,7 +1,9 @@
 //! The thread of one source: reads its lists when they change or are due, and keeps the last valid ones.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
+    ffi::OsString,
+    fs,
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex,
@@ -17,16 +19,19 @@ use heartprobe_os::{
     clock,
     file_watch::FileWatch,
     files::{FileStamp, stamp},
-    supervisor, threads,
+    supervisor, text, threads,
 };
 use hyper::body::Bytes;
 use ring::digest::{Digest, SHA256, digest};
 use tokio::sync::watch;
 
-use super::{Listings, ReadProgress, SourceState, lock};
+use super::{
+    Listings, ReadProgress, SourceState, lock,
+    settling::{POLL_INTERVAL, Settling},
+};
 use crate::sources::{emptied::EmptiedLists, saved_lists::SavedLists};
 
-/// How long changes are collected before files are read: an editor may remove a file before it writes the new one.
+/// How long events are collected before files are looked at.
 const DEBOUNCE: Duration = Duration::from_millis(100);
 
 /// The first backoff for a remote list that has never been read.
@@ -46,6 +51,8 @@ pub(super) struct Reader {
     pub(super) emptied: Option<EmptiedLists>,
     /// See [`ReadProgress::Complete`].
     pub(super) is_complete: bool,
+    /// The names that have been renamed into the folder since the last read.
+    pub(super) renamed: BTreeSet<OsString>,
 }
 
 /// What is known of one file.
@@ -61,6 +68,9 @@ pub(super) struct FileState {
     logged_error: Option<String>,
     /// What was logged of its invalid entries.
     skipped: Skipped,
+    settling: Settling,
+    /// Whether it is empty, and is not known to have had targets.
+    is_empty: bool,
 }
 
 impl Reader {
@@ -100,6 +110,9 @@ impl Reader {
                 retry = wanted.refresh_interval.min(retry * 2);
                 last = None;
             }
+            if self.known.values().any(|file| file.settling.is_waiting()) {
+                rest = rest.min(POLL_INTERVAL);
+            }
             let moment = clock::monotonic() + rest.as_nanos() as u64;
             supervisor::idle_until(moment);
             if let Err(error) = wait(&watch, &self.waker, moment) {
@@ -109,9 +122,7 @@ impl Reader {
             if !self.has_ended.load(Relaxed) {
                 threads::sleep(DEBOUNCE);
             }
-            if let Some(watch) = &watch {
-                watch.drain();
-            }
+            self.renamed = watch.as_ref().map_or_default(FileWatch::take_renamed);
         }
         let wanted = lock(&self.wanted).clone();
         self.set_files(&wanted, &[]);
@@ -161,6 +172,7 @@ impl Reader {
                     metrics.read(wanted.group(), file, Some(&text));
                     // Only the next read of the file clears its error.
                     known.stamp = None;
+                    known.settling = Settling::default();
                 }
                 let files = &wanted.lists;
                 tracing::warn!("targets of {files} stay as they were: {error}");
@@ -168,7 +180,10 @@ impl Reader {
             }
         };
         let new = self.read_files(wanted, &files, all);
-        self.is_complete |= self.known.values().all(|file| file.listing.is_some());
+        // An empty file may be a failed export, so it must not be the only list.
+        let has_targets = self.known.values().any(|file| file.count() > 0);
+        let is_read = |file: &FileState| file.listing.is_some() || file.is_empty && has_targets;
+        self.is_complete |= self.known.values().all(is_read);
         self.deliver();
         // Nothing needs saving yet, and a disk that hangs would prevent the next download.
         if !self.is_complete && wanted.is_remote() {
@@ -176,7 +191,7 @@ impl Reader {
         }
         // Targets do not wait for the disk.
         self.report_emptied(wanted);
-        self.saved.keep(wanted, &files);
+        self.saved.keep(wanted, self.known.keys());
         for (file, text) in new {
             self.saved.save(wanted, &file, text);
         }
@@ -225,7 +240,18 @@ impl Reader {
         all: bool,
     ) -> Vec<(PathBuf, Bytes)> {
         let group = wanted.group();
-        self.set_files(wanted, files);
+        let now = Instant::now();
+        let mut kept = files.to_vec();
+        for (file, known) in &mut self.known {
+            if files.binary_search(file).is_err() && !known.settling.is_removed(now) {
+                known.stamp = None;
+                kept.push(file.clone());
+            }
+        }
+        kept.sort_unstable();
+        self.set_files(wanted, &kept);
+        // Nothing is probed before the first read, so it does not wait.
+        let may_wait = self.emptied.is_some() && !wanted.is_remote();
         let metrics = &self.metrics.files;
         let mut new = Vec::new();
         for file in files {
@@ -234,22 +260,28 @@ impl Reader {
             if !all && stamp.is_some() && known.stamp == stamp {
                 continue;
             }
+            let age = if may_wait { age_in_place(file, &self.renamed) } else { None };
+            known.stamp = None;
+            if !known.settling.is_complete(age, now) {
+                continue;
+            }
             known.stamp = stamp;
             supervisor::idle_until(clock::monotonic() + wanted.download_time());
             let mut text = wanted.text(file);
             supervisor::progress();
             let mut listing = known.parse(wanted, file, &text);
-            let is_flawless = listing.as_ref().is_ok_and(|read| read.skipped.count == 0);
-            if !is_flawless && stamp.is_none() && !wanted.is_remote() {
-                // It may be half written.
-                threads::sleep(DEBOUNCE);
-                text = wanted.text(file);
-                listing = known.parse(wanted, file, &text);
-            }
-            let error = listing.as_ref().err().cloned();
             if listing.is_err() && known.listing.is_none() {
                 known.listing = self.saved.read_in_time(wanted, file).map(Arc::new);
             }
+            let has_none = known.count() == 0 && !self.saved.has_given_up && !wanted.is_remote();
+            let unused = if has_none && listing.is_err() { text.as_deref().ok() } else { None };
+            known.is_empty = unused.is_some_and(|text| text.trim_ascii().is_empty());
+            // A file that has lost no target needs no `[]` beside its comments.
+            if !known.is_empty && unused.is_some_and(is_blank) {
+                text = Ok(Bytes::from_static(b"[]"));
+                listing = known.parse(wanted, file, &text);
+            }
+            let error = listing.as_ref().err().cloned();
             let is_new = known.take(listing);
             if let Some(Listing { skipped, .. }) = known.listing.as_deref() {
                 metrics.set_skipped(group, file, skipped.count, &skipped.reasons);
@@ -263,7 +295,29 @@ impl Reader {
     }
 }
 
+/// Returns how long ago a file was written, unless it has just been renamed into place.
+fn age_in_place(file: &Path, renamed: &BTreeSet<OsString>) -> Option<Duration> {
+    // Kubernetes renames a link on the way to the file.
+    let is_relinked = !renamed.is_empty() && file.is_symlink();
+    if is_relinked || renamed.contains(file.file_name()?) {
+        return None;
+    }
+    // The clock of a file server can be ahead.
+    let age = fs::metadata(file).ok()?.modified().ok()?.elapsed();
+    Some(age.unwrap_or_else(|ahead| ahead.duration()))
+}
+
+/// Returns whether a text has nothing but comments.
+fn is_blank(bytes: &[u8]) -> bool {
+    let is_filler = |line: &str| matches!(line, "" | "---") || line.starts_with('#');
+    text::decode(bytes).is_ok_and(|text| text.lines().map(str::trim).all(is_filler))
+}
+
 impl FileState {
+    fn count(&self) -> usize {
+        self.listing.as_deref().map_or(0, Listing::count)
+    }
+
     /// Parses a text, unless the same rules have parsed the same text the last time.
     fn parse(
         &mut self,

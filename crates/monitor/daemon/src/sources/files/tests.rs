@@ -181,6 +181,54 @@ async fn source_that_a_reload_removes_leaves_no_files() {
     assert_eq!(saved_names(folder), before);
 }
 
+/// Neither the beginning of a list, nor its brief absence, nor a stray file is ever delivered.
+#[tokio::test]
+async fn list_counts_once_it_is_complete() {
+    let mut followed = Followed::new(|folder| {
+        fs::create_dir(folder.join("t")).unwrap();
+        fs::write(folder.join("t/one.yml"), targets(4)).unwrap();
+    })
+    .await;
+    followed.until("the first list", 4).await;
+    let one = followed.path("one.yml");
+    fs::write(followed.path(".ansible_tmpx1one.yml"), targets(9)).unwrap();
+    fs::remove_file(&one).unwrap();
+    let mut text = "- targets:\n".to_owned();
+    for host in 0..5 {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        text = format!("{text}  - 192.0.2.{host}\n");
+        fs::write(&one, &text).unwrap();
+    }
+    assert!(!followed.files.changes.has_changed().unwrap());
+    followed.until("the whole list", 5).await;
+}
+
+#[tokio::test]
+async fn file_that_never_had_a_target_leaves_its_group_complete() {
+    let mut followed = Followed::new(|folder| {
+        fs::create_dir(folder.join("t")).unwrap();
+        fs::write(folder.join("t/fra.yml"), targets(2)).unwrap();
+        fs::write(folder.join("t/ams.yml"), "# Not built yet.\n").unwrap();
+    })
+    .await;
+    let is_complete = |followed: &Followed| {
+        let listed = followed.files.listed(&followed.wanted, &Fleet::default(), &Listed::default());
+        listed.unread.is_empty()
+    };
+    assert!(is_complete(&followed));
+
+    // A broken file, or an empty one alone, may have had the hosts of a load balancer.
+    for (file, text, expected) in
+        [("lon.yml", "", true), ("lon.yml", "- targets: [", false), ("fra.yml", "", false)]
+    {
+        let _ = fs::remove_file(followed.path("lon.yml"));
+        fs::write(followed.path(file), text).unwrap();
+        let new_storage = tempfile::tempdir().unwrap();
+        followed.files = follow(&followed.wanted, new_storage.path()).await;
+        assert_eq!(is_complete(&followed), expected, "{file}: {text:?}");
+    }
+}
+
 /// As Kubernetes changes the files of a ConfigMap.
 #[tokio::test]
 async fn changed_symlink_is_noticed() {

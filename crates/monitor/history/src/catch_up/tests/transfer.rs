@@ -92,7 +92,7 @@ fn outage_of_a_large_fleet_is_copied_with_one_part_before_each_ballot() {
     for round in 0.. {
         assert!(round < 1_000, "it never ends");
         for (from, to) in [(0, 1), (1, 0)] {
-            let news = streams[from].news(&monitors[from].live.maintenance);
+            let news = streams[from].news();
             let bytes: usize = news.iter().map(Vec::len).sum();
             assert!(bytes < PART * 3 / 2, "{bytes} bytes delay a ballot");
             full_parts += usize::from(bytes > PART);

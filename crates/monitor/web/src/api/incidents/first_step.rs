@@ -205,6 +205,9 @@ fn of_silence(
             "If plain ping works, check that the device's STAMP reflector, which answers these probes, is on, and \
              that no firewall blocks its UDP port."
         }
+        Some((Probe::Dns, _)) => {
+            "If plain ping works, the name server hangs, or a firewall drops the queries."
+        }
         Some(_) => {
             "If plain ping works, a firewall drops connections to the TCP port, or the server's listen queue is full."
         }
@@ -249,6 +252,22 @@ const fn of_failure(failure: Failure) -> &'static str {
         Failure::BodyMismatch | Failure::BodyIncomplete => {
             "The server answers, but not with the expected body. Open the URL, and compare the page with body_matches of the probe."
         }
+        Failure::BodyForbidden => {
+            "The page has a text that body_not_matches of the probe forbids. Open the URL, and read the server's log."
+        }
+        Failure::StepMismatch => {
+            "The server answers, but not as query_response of the probe expects. Its answer is shown next to the host. \
+             Read its log."
+        }
+        Failure::ResponseCode | Failure::RecordMismatch => {
+            "The name server answers, but not as expected. Ask it with dig, and check its zones and its forwarders."
+        }
+        Failure::Truncated => {
+            "The answer is too long for UDP. Check that the name server listens by TCP too, and that no firewall blocks it."
+        }
+        Failure::NoSuchName => {
+            "DNS has no address for the name of the URL. Check its record, and that the domain has not expired."
+        }
         Failure::TooManyRedirects
         | Failure::RedirectInvalid
         | Failure::RedirectName
@@ -256,7 +275,7 @@ const fn of_failure(failure: Failure) -> &'static str {
             "The server redirects, but the redirects do not end at a working page. Follow them with curl --head \
              --location, and check the server that the last redirect names."
         }
-        Failure::NotHttp | Failure::NotTls => {
+        Failure::NotHttp | Failure::NotTls | Failure::NotDns => {
             "The port speaks another protocol. Check the port of the probe, and whether the server expects TLS."
         }
         Failure::CertificateExpired => {

@@ -157,7 +157,7 @@ fn crash_loop() -> CrashLoop {
 }
 
 fn first_step_lines() -> Vec<String> {
-    let probes = [Probe::Heartprobe, Probe::Icmp, Probe::Stamp, Probe::Http];
+    let probes = [Probe::Heartprobe, Probe::Icmp, Probe::Stamp, Probe::Http, Probe::Dns];
     let causes = causes::all();
     let mut steps = BTreeSet::new();
     for incident in incidents() {

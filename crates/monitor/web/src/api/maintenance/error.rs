@@ -16,12 +16,12 @@ pub(super) enum RequestError {
     ForOrUntilUp,
     #[error("`until_up` and `incident` begin at once; leave out `start` and `cron`")]
     ScheduledList,
-    #[error("reason and cron are too long: expected at most {MAX_TEXT} bytes")]
-    TooLong,
+    #[error("the {0} too long: expected at most {MAX_TEXT} bytes")]
+    TooLong(&'static str),
     #[error("this window is too large to send to other monitors; split its selector into two")]
     TooLarge,
-    #[error("hosts and reason must be one line without invisible characters")]
-    InvisibleCharacters,
+    #[error("the {0} must be one line without invisible characters")]
+    InvisibleCharacters(&'static str),
     #[error(
         "invalid duration {0:?}: expected 1s to 30days; for hosts that are dead for longer, use --until-up"
     )]
@@ -40,20 +40,24 @@ pub(super) enum RequestError {
     NoTarget(String),
     #[error("{0} selects nothing; check its labels and their values")]
     NothingSelected(String),
-    #[error("--until-up is only for hosts; use --for")]
+    #[error("--until-up is only for hosts and incidents; use --for or --incident")]
     UntilUpWithoutHosts,
     #[error(
-        "no host of {0} is down, and --until-up is for hosts that are down already; before work on a host, use --for"
+        "no host of {0} is down; --until-up is for hosts that are down already; before work on a host, use --for"
     )]
     NoneDown(String),
     #[error("there is no open incident {0:?}; for their ids, run: heartprobe incidents")]
     UnknownIncident(String),
-    #[error("incident {0} has no hosts; name the hosts by a selector instead")]
+    #[error("incident {0} has no hosts for a timed window; to silence it, use --until-up")]
     IncidentWithoutHosts(String),
+    #[error("incident {0} has recovered, so there is nothing to silence")]
+    Recovered(String),
+    #[error("incident {0} is already {1}")]
+    AlreadySilenced(String, String),
     #[error(
-        "group {0} still has working hosts, whose loss this would hide; give a time limit, or lower its min_up"
+        "the silence of incident {0} was ended; silence the incident that follows it: heartprobe incidents"
     )]
-    GroupStillWorks(String),
+    SilenceEnded(String),
     #[error("no random number: {0}")]
     Random(io::Error),
 }

@@ -1,10 +1,10 @@
-//! Chooses the hosts for maintenance with `until_up` or `incident`.
+//! Chooses the hosts that are marked as known dead, or those of an incident for a timed window.
 
 use std::{collections::BTreeMap, time::SystemTime};
 
 use heartprobe_fleet::{Fleet, Group, TargetSearch, TargetSet};
 use heartprobe_live::{
-    maintenance::{HostList, Hosts, MaintenanceWindow, Presence, SilencedOutage},
+    maintenance::{HostList, Hosts, MaintenanceWindow},
     overview::Overview,
     snapshot::Live,
 };
@@ -27,8 +27,8 @@ pub(super) fn windows(
     let fleet = &overview.fleet;
     let ((hosts, named), absent) = match &request.incident {
         Some(id) => {
-            let (named, absent) = of_incident(id, request.until_up, &overview)?;
-            ((format!("incident {id}"), named), absent)
+            let (named, absent) = of_incident(id, &overview)?;
+            ((HostList::name_of_incident(id), named), absent)
         }
         None => (of_selector(&request.hosts, fleet)?, Vec::new()),
     };
@@ -45,8 +45,7 @@ pub(super) fn windows(
     let notice = if request.until_up {
         (left_out > 0).then(|| format!("left out, because not down: {left_out} of {all} hosts"))
     } else {
-        let is_alive = |state: State| state.is_up() || state == State::Zombie;
-        let alive = wanted.iter().filter(|&&host| is_alive(overview.verdict(host).state())).count();
+        let alive = wanted.iter().filter(|&&host| overview.answers(host)).count();
         (alive > 0).then(|| {
             format!(
                 "{alive} of {all} hosts are alive, and will not page if they die during this \
@@ -54,13 +53,12 @@ pub(super) fn windows(
             )
         })
     };
-    let mut lists = BTreeMap::from([((None, request.until_up), absent)]);
+    let mut lists = BTreeMap::from([((None, false), absent)]);
     for index in wanted {
         let key = fleet.target(index).map(|target| fleet.key_of(target));
         let services = if request.until_up { down_services(&overview, index) } else { Vec::new() };
         let whole = services.is_empty().then_some(None);
-        let is_silent =
-            request.until_up && key.is_some_and(|key| overview.presence(key) != Presence::Alive);
+        let is_silent = request.until_up && !overview.answers(index);
         for service in services.into_iter().map(Some).chain(whole) {
             lists.entry((service, is_silent)).or_default().extend(key);
         }
@@ -74,25 +72,7 @@ pub(super) fn windows(
     let parts = parts
         .enumerate()
         .map(|(number, part)| MaintenanceWindow { id: format!("{id}@{number}"), ..part });
-    let mut parts: Vec<_> = parts.collect();
-    if request.until_up
-        && let Some(incident) = &request.incident
-    {
-        let outage = outage_of(incident, &parts, &overview);
-        for part in &mut parts {
-            part.outage = Some(outage.clone().into());
-        }
-    }
-    Ok((parts, notice))
-}
-
-/// Describes the outage of the incident that these parts of a list silence.
-fn outage_of(id: &str, parts: &[MaintenanceWindow], overview: &Overview<'_>) -> SilencedOutage {
-    let incidents = overview.own.live.incidents.current();
-    let services = incidents.find(id).into_iter();
-    let services = services.flat_map(|one| one.services.iter().chain(&one.headline.service));
-    let lists: Vec<_> = parts.iter().filter_map(|part| part.list.as_deref()).collect();
-    SilencedOutage::new(&lists, services.cloned().collect(), &|key| overview.presence(key))
+    Ok((parts.collect(), notice))
 }
 
 /// Returns the services that are not up, if their host answers.
@@ -109,11 +89,7 @@ fn down_services(overview: &Overview<'_>, host: TargetIndex) -> Vec<String> {
 }
 
 /// Returns the listed hosts of an incident, and the keys of its removed hosts and emptied groups.
-fn of_incident(
-    id: &str,
-    until_up: bool,
-    overview: &Overview<'_>,
-) -> Result<(TargetSet, Vec<u64>), RequestError> {
+fn of_incident(id: &str, overview: &Overview<'_>) -> Result<(TargetSet, Vec<u64>), RequestError> {
     let fleet = &overview.fleet;
     let incidents = overview.own.live.incidents.current();
     let incident = incidents.open.iter().find(|open| open.headline.id == id);
@@ -126,9 +102,6 @@ fn of_incident(
         let groups = fleet.groups.iter().zip(overview.targets_by_state());
         for (group, counts) in groups.filter(|(group, _)| incident.groups.contains(&*group.name)) {
             let works = counts[State::Up as usize] + counts[State::Overloaded as usize] > 0;
-            if works && until_up && incident.keys.contains(&Group::key(&group.name)) {
-                return Err(RequestError::GroupStillWorks(group.name.to_string()));
-            }
             if !works && !absent.is_empty() {
                 absent.push(Group::key(&group.name));
             }

@@ -1,6 +1,7 @@
 //! What a form says about a window before it adds one.
 
 use heartprobe_fleet::{Fleet, ParentState, TargetId, TargetSet};
+use heartprobe_live::action_reports::MaintenanceRule;
 use probe_common::index::{ClassIndex, TargetIndex};
 use serde::{Deserialize, Serialize};
 
@@ -34,8 +35,13 @@ pub(super) struct MaintenancePreview {
     pub behind: usize,
     /// The first ten targets.
     pub first: Vec<TargetId>,
+    /// For a request that selects no targets: what it covers instead.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub covers: Option<String>,
     /// What may differ from what the request intends, a sentence each.
     pub notices: Vec<String>,
+    /// The rules that would act on the targets because they are in maintenance.
+    pub rules: Vec<MaintenanceRule>,
     /// How long an incident stays open when all its hosts are in maintenance, s.
     pub resolve_after_seconds: f64,
 }

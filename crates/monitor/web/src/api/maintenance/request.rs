@@ -15,13 +15,14 @@ use super::error::{MAX_TEXT, RequestError};
 const FURTHEST: Duration = Duration::from_hours(5 * 366 * 24);
 
 /// What is asked for.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MaintenanceRequest {
     /// The targets: by their name, one as `GROUP/TARGET`, a group, a network, or a selector such as `rack=~r7|r8,dc=ams`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub hosts: String,
-    /// In place of `hosts`: the id of an open incident, for the hosts that it has now.
+    /// In place of `hosts`: the id of an open incident. `until_up` silences it, and `for` covers
+    /// the hosts that it has now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incident: Option<String>,
     /// How long it lasts.
@@ -61,10 +62,13 @@ impl MaintenanceRequest {
             return Err(RequestError::ScheduledList);
         }
         if self.reason.len() + self.cron.as_ref().map_or(0, String::len) > MAX_TEXT {
-            return Err(RequestError::TooLong);
+            let what = if self.cron.is_some() { "reason and cron are" } else { "reason is" };
+            return Err(RequestError::TooLong(what));
         }
-        if [&self.hosts, &self.reason].iter().any(|text| text.contains(is_invisible)) {
-            return Err(RequestError::InvisibleCharacters);
+        for (name, text) in [("hosts", &self.hosts), ("reason", &self.reason)] {
+            if text.contains(is_invisible) {
+                return Err(RequestError::InvisibleCharacters(name));
+            }
         }
         Ok(())
     }
@@ -118,7 +122,6 @@ impl MaintenanceRequest {
                 plan: None,
                 list: None,
                 author: None,
-                outage: None,
             },
             (hosts, cron) => {
                 let until = cron.is_none().then(|| since + lasts);

@@ -17,6 +17,7 @@ use crate::{
         answer,
         parameters::{PageSize, Position},
         selection::{TextMatcher, find_group},
+        targets::is_host_down,
     },
 };
 
@@ -40,6 +41,9 @@ pub struct ServiceSummary {
     pub hosts: u64,
     /// On how many of them it is up.
     pub up: u64,
+    /// How many of the others are down themselves.
+    #[serde(default)]
+    pub hosts_down: u64,
     /// Why it is not up on the others, the most common reason first.
     pub reasons: Vec<ServiceReason>,
 }
@@ -76,7 +80,7 @@ pub(super) struct NameFilter {
 }
 
 impl ServiceSummary {
-    fn new(name: &Arc<str>, counts: &ServiceCounts) -> Self {
+    fn new(name: &Arc<str>, counts: &ServiceCounts, hosts_down: u64) -> Self {
         let reasons = counts.not_up.iter().map(|alike| {
             let check = alike
                 .failure
@@ -97,6 +101,7 @@ impl ServiceSummary {
             service: name.to_string(),
             hosts: counts.hosts,
             up: counts.in_state(State::Up),
+            hosts_down,
             reasons,
         }
     }
@@ -126,6 +131,19 @@ pub(super) async fn list_names(
             by_name.entry(name).or_default().add(&counts);
         }
     }
+    let mut hosts_down = BTreeMap::<&str, u64>::new();
+    for (index, service) in overview.services_other_than_up() {
+        let is_wanted = |host| group.is_none_or(|group| group == fleet.class_of(host).group);
+        if !overview.service_verdict(index).state().is_up()
+            && is_host_down(&overview, service.target)
+            && fleet.host_of(service).is_some_and(is_wanted)
+        {
+            *hosts_down.entry(&service.name).or_default() += 1;
+        }
+    }
+    let summary = |&(name, counts): &(&Arc<str>, &ServiceCounts)| {
+        ServiceSummary::new(name, counts, hosts_down.get(&**name).copied().unwrap_or(0))
+    };
     let mut found: Vec<_> = by_name.iter().collect();
     found.sort_by_key(|(_, counts)| Reverse(counts.hosts - counts.in_state(State::Up)));
     let PageSize(limit) = filter.limit;
@@ -133,7 +151,7 @@ pub(super) async fn list_names(
     let page = found.iter().skip(first).take(limit);
     let states = State::ALL.map(|state| (state.name().to_owned(), total.in_state(state)));
     Ok(answer(&ServiceNamePage {
-        services: page.map(|(name, counts)| ServiceSummary::new(name, counts)).collect(),
+        services: page.map(summary).collect(),
         states: states.into_iter().filter(|&(_, count)| count > 0).collect(),
         next: (first + limit < found.len()).then(|| (first + limit).to_string()),
     }))

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_fleet::HttpQuery;
+use heartprobe_fleet::{HttpQuery, Query};
 use heartprobe_values::egress::Egress;
 use heartprobe_verdicts::connection::Failure;
 
@@ -14,11 +14,11 @@ use super::*;
 const PATIENT: Duration = Duration::from_secs(4);
 
 fn begin(to: SocketAddr, is_http: bool, timeout: Duration) -> Dialer<()> {
-    let query = HttpQuery::default();
+    let query = Query::Http(HttpQuery::default());
     let request = ConnectionRequest {
         to,
         name: None,
-        http: is_http.then_some(&query),
+        query: is_http.then_some(&query),
         egress: &Egress::default(),
         traffic_class: 0,
         timeout,
@@ -150,7 +150,7 @@ fn socket_that_is_used_again_has_a_result_of_its_own() {
         let request = ConnectionRequest {
             to: next,
             name: None,
-            http: None,
+            query: None,
             egress: &Egress::default(),
             traffic_class: 0,
             timeout: PATIENT,

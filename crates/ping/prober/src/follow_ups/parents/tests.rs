@@ -169,3 +169,16 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn host_is_not_up_after_two_misses_if_its_parent_dies_between_them() {
+    let mut chain = Chain::new(&[(1_000, 0), (3_000, 1_500)]);
+    chain.run(10_000);
+    chain.off[0] = true;
+    chain.run(13_000);
+    assert_eq!(chain.states(), [State::Dead, State::Up]);
+    chain.run(14_000);
+    assert_eq!(chain.states(), [State::Dead, State::Critical]);
+    chain.run(20_000);
+    assert_eq!(chain.states(), [State::Dead, State::Unknown]);
+}

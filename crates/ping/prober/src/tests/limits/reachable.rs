@@ -52,7 +52,8 @@ impl Case {
         cases
     }
 
-    /// Returns whether too few pings fit before the verdict, as `docs/reference/reliability.md` says.
+    /// Returns whether too few pings fit before the verdict to find a working port. These are the
+    /// exact cases of a known fault in `docs/reference/reliability.md`.
     fn is_beyond_the_limit(self) -> bool {
         let is_broken = self.raw_frames == RawFrames::Broken;
         let lacks_retries = self.retries != Retries::On;

@@ -1,11 +1,13 @@
 //! The silence of a whole group is no evidence against one of its hosts.
 
+use std::ops::RangeInclusive;
+
 use crate::{
     check::{
         DETECTION, MINUTE, Promise, Violation,
         truth::{Facts, Truth, before},
     },
-    fleet::{AGENT, IN_GROUP, Set, widen, with_label},
+    fleet::{AGENT, IN_GROUP, Set, has, members, widen, with_label},
     messages::Message,
     scenario::Seconds,
 };
@@ -32,15 +34,29 @@ fn excuse(truth: &Truth<'_>, host: Set, now: Seconds) -> Option<&'static str> {
     }
     // An earlier death is real, until the monitors have had the time to notice the others.
     let first = before(now, DETECTION).find(|&time| truth.at(time).maybe_dead & host != 0)?;
-    if group & !truth.always(first..=now, |facts| facts.down) == 0 {
+    let is_down = group & !truth.always(first..=now, |facts| facts.down) == 0;
+    if is_down && have_two_died_together(truth, group, first..=now) {
         return Some("while its whole group is silent");
     }
     let was_dead = |time| {
         let dead =
             truth.always(before(time, DETECTION), |facts| facts.dead & !facts.maybe_hidden());
-        group & !dead == 0
+        group & !dead == 0 && have_two_died_together(truth, group, before(time, DETECTION))
     };
     before(now, MINUTE - 1).any(was_dead).then_some("within a minute after its group was silent")
+}
+
+/// Returns whether two hosts that are dead throughout a period, outside windows and not behind a
+/// dead switch, died within a minute of each other.
+fn have_two_died_together(truth: &Truth<'_>, group: Set, period: RangeInclusive<Seconds>) -> bool {
+    let is_missing = |facts: &Facts| facts.dead & !facts.maybe_hidden();
+    let in_window = truth.ever(period.clone(), |facts| facts.in_any_window);
+    let hosts = group & truth.always(period.clone(), is_missing) & !in_window;
+    let last_alive =
+        |host| (0..*period.start()).rfind(|&time| !has(is_missing(truth.at(time)), host));
+    let mut deaths: Vec<_> = members(hosts).map(|host| last_alive(host).unwrap_or(0)).collect();
+    deaths.sort_unstable();
+    deaths.array_windows().any(|[first, second]| second - first <= MINUTE)
 }
 
 /// Returns whether the monitors may have found a group silent, so that they owe it no restart.

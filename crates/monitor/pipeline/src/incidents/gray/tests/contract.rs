@@ -1,4 +1,16 @@
-//! The promises about the loss and delay of sites, which `docs/reference/loss.md` lists.
+//! The promises about the loss and delay of sites, on which `docs/reference/loss.md` relies.
+//!
+//! A site is a zone of the first label of `topology`. For sites of at least three hosts, apart from
+//! rare bad luck:
+//!
+//! 1. Lasting loss well above 10 % on a site is critical within 36 intervals, whatever else is
+//!    open. Short gaps count in full from the third one.
+//! 2. Up to three lossy or slow sites get their own incidents, unless they are 80 % of the sites of
+//!    a wider scope, or their parent is blamed. More sites can share an incident, which names the
+//!    worst first. Light loss on most sites of a scope sometimes warns for the whole scope.
+//! 3. An unchanged fault never counts as recovered. Loss or delay during maintenance alerts only if
+//!    it goes on afterwards.
+//! 4. A stated loss is within 25 % of the true loss, or within sampling error.
 
 mod checker;
 mod day;
@@ -47,7 +59,6 @@ fn window(site: u32) -> Arc<MaintenanceWindow> {
         plan: None,
         list: None,
         author: None,
-        outage: None,
     })
 }
 

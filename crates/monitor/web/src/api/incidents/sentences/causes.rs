@@ -5,7 +5,7 @@ use std::{net::IpAddr, sync::Arc};
 use heartprobe_verdicts::{
     cause::{Cause, DeadService},
     check_failure::{CheckFailure, CheckFailureKind, FailedCheck},
-    connection::{FailedProbe, Failure},
+    connection::{FailedProbe, Failure, FailureDetail},
     rejection::RejectionReason,
     trace::PathEnd,
 };
@@ -32,7 +32,7 @@ pub fn released() -> Vec<Cause> {
     };
     let redirected = FailedProbe {
         failure: Failure::Status(503),
-        redirected_to: Some("https://login.example.org".into()),
+        detail: Some(FailureDetail::RedirectedTo("https://login.example.org".into())),
     };
     let checked = |kind, number, output: &str| {
         Cause::ServiceSilent("app".into()).with_checks(vec![FailedCheck {

@@ -58,7 +58,7 @@ fn host(kind: IncidentKind, opening: Opening, dead_services: &[&str]) -> Inciden
 /// Lets an incident have each of these sizes in turn.
 fn with_sizes(mut incident: Incident, sizes: &[u32]) -> Incident {
     for &affected in sizes {
-        incident.timeline.push(Milestone { time: END, affected });
+        incident.timeline.push(Milestone { time: END, affected, has_withdrawn: false });
         incident.affected = affected;
         incident.peak = incident.peak.max(affected);
     }
