@@ -11,6 +11,7 @@ mod fleet;
 mod line;
 mod peers;
 mod plot;
+mod probes;
 mod production;
 mod rate;
 mod reliability;
@@ -59,7 +60,7 @@ const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only PART[,P
        bench [--targets N] [--rounds N] --alone    (production without Prometheus, Alertmanager and the browser)
        bench [--targets N] --only answers [--against PROGRAM]
        bench --reliability
-parts: rate, peers, production (which includes heartbeats, labels and routes), heartbeats, labels, routes, answers, shapes, archive, start, rtt, requests";
+parts: rate, peers, production (which includes heartbeats, labels and routes), heartbeats, labels, routes, answers, shapes, archive, start, rtt, requests, probes";
 
 impl Plan {
     fn from_arguments(mut arguments: impl Iterator<Item = String>) -> Result<Self, String> {
@@ -168,7 +169,7 @@ fn progress(what: &str, targets: u32) {
 type Part = (&'static str, bool, fn(&Plan));
 
 /// The parts that add nothing to the plot, in the order in which they run.
-const PARTS: [Part; 10] = [
+const PARTS: [Part; 11] = [
     ("production", true, production::run),
     ("heartbeats", true, production::heartbeats::run),
     ("labels", true, production::labels::run),
@@ -179,6 +180,7 @@ const PARTS: [Part; 10] = [
     ("start", true, start::run),
     ("rtt", false, rtt::run),
     ("requests", true, requests::run),
+    ("probes", true, probes::run),
 ];
 
 /// Returns the parts that the value of `--only` selects.

@@ -36,16 +36,43 @@ struct Asked {
     stop: AtomicBool,
 }
 
+/// A module of its configuration.
+#[derive(Clone, Copy)]
+pub struct Module<'a> {
+    /// Its keys in YAML, without `timeout`.
+    pub keys: &'a str,
+    /// A target, with `HOST` in place of its address.
+    pub target: &'a str,
+    /// The series with the time of a probe.
+    pub time: &'a str,
+}
+
+const ICMP: Module<'_> = Module {
+    keys: "prober: icmp",
+    target: "HOST",
+    time: r#"probe_icmp_duration_seconds{phase="rtt"} "#,
+};
+
 /// Returns what so many targets cost it.
 pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, String> {
-    run(fleet, Load::each_second(targets), |exporter, asked| {
+    measure_module(fleet, ICMP, targets, window)
+}
+
+/// Returns the same for another module.
+pub fn measure_module(
+    fleet: &Fleet,
+    module: Module<'_>,
+    targets: u32,
+    window: Duration,
+) -> Result<Line, String> {
+    run(fleet, module, Load::each_second(targets), |exporter, asked| {
         exporter.watch("blackbox_exporter", targets, window, || asked.counts())
     })
 }
 
 /// Has it ping for `window`.
 pub fn round_trips(fleet: &Fleet, load: Load, window: Duration) -> Result<RoundTrips, String> {
-    run(fleet, load, |_, asked| {
+    run(fleet, ICMP, load, |_, asked| {
         let started = Instant::now();
         let failures = asked.failures.load(Relaxed);
         thread::sleep(window);
@@ -58,12 +85,14 @@ pub fn round_trips(fleet: &Fleet, load: Load, window: Duration) -> Result<RoundT
 /// Requests probes while `watch` runs.
 fn run<T>(
     fleet: &Fleet,
+    module: Module<'_>,
     load: Load,
     watch: impl FnOnce(&Exporter, &Asked) -> T,
 ) -> Result<T, String> {
-    let config = "modules: {bench: {timeout: 900ms, prober: icmp}}\n";
-    let exporter = Exporter::start(fleet, PROGRAM, config, 9115)?;
-    let hosts: Vec<_> = addresses(load.hosts).map(|host| host.to_string()).collect();
+    let config = format!("modules: {{bench: {{timeout: 900ms, {}}}}}\n", module.keys);
+    let exporter = Exporter::start(fleet, PROGRAM, &config, 9115)?;
+    let hosts = addresses(load.hosts).map(|host| module.target.replace("HOST", &host.to_string()));
+    let hosts: Vec<_> = hosts.collect();
     let asked = Asked::default();
     let workers = WORKERS.min(hosts.len());
     let watched = thread::scope(|scope| {
@@ -78,7 +107,7 @@ fn run<T>(
                 .collect();
             let asked = &asked;
             let at = exporter.at;
-            let connect = move || fleet.net.monitor.enter(|| Connection::open(at));
+            let connect = move || fleet.net.monitor.enter(|| Connection::open(at, module.time));
             scope.spawn(move || {
                 // What goes wrong shows in the counts.
                 let _ = connect().and_then(|connection| asked.ask(connection, &share, load, begin));
@@ -102,7 +131,7 @@ impl Asked {
     /// Asks for each of these hosts once an interval, each at its place in the interval.
     fn ask(
         &self,
-        mut connection: Connection,
+        mut connection: Connection<'_>,
         share: &[(usize, &str)],
         load: Load,
         begin: Instant,
@@ -128,24 +157,28 @@ impl Asked {
 }
 
 /// A connection that stays open from one probe to the next, as Prometheus keeps it.
-struct Connection(BufReader<TcpStream>);
+struct Connection<'a> {
+    stream: BufReader<TcpStream>,
+    /// See [`Module::time`].
+    time: &'a str,
+}
 
-impl Connection {
-    fn open(at: SocketAddr) -> io::Result<Self> {
+impl<'a> Connection<'a> {
+    fn open(at: SocketAddr, time: &'a str) -> io::Result<Self> {
         let stream = TcpStream::connect(at)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(Duration::from_secs(5)))?;
-        Ok(Self(BufReader::new(stream)))
+        Ok(Self { stream: BufReader::new(stream), time })
     }
 
     /// Returns the round-trip time if this host answers, s.
     fn probe(&mut self, host: &str) -> io::Result<Option<f64>> {
         let request =
             format!("GET /probe?module=bench&target={host} HTTP/1.1\r\nHost: exporter\r\n\r\n");
-        self.0.get_mut().write_all(request.as_bytes())?;
+        self.stream.get_mut().write_all(request.as_bytes())?;
         let mut length = None;
         let mut line = String::new();
-        while self.0.read_line(&mut line)? > 2 {
+        while self.stream.read_line(&mut line)? > 2 {
             if let Some(value) = line.to_ascii_lowercase().strip_prefix("content-length:") {
                 length = Some(value.trim().parse().map_err(io::Error::other)?);
             }
@@ -157,14 +190,14 @@ impl Connection {
         };
         let body = String::from_utf8_lossy(&body);
         let value = |series| body.lines().find_map(|line| line.strip_prefix(series));
-        let time = value(r#"probe_icmp_duration_seconds{phase="rtt"} "#);
+        let time = value(self.time);
         let time = time.filter(|_| value("probe_success ") == Some("1"));
         Ok(time.and_then(|time| time.parse().ok()))
     }
 
     fn read(&mut self, length: usize) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; length];
-        self.0.read_exact(&mut bytes)?;
+        self.stream.read_exact(&mut bytes)?;
         Ok(bytes)
     }
 
@@ -173,7 +206,7 @@ impl Connection {
         let mut body = Vec::new();
         loop {
             let mut line = String::new();
-            self.0.read_line(&mut line)?;
+            self.stream.read_line(&mut line)?;
             let length = usize::from_str_radix(line.trim(), 16).map_err(io::Error::other)?;
             body.extend(&self.read(length + "\r\n".len())?[..length]);
             if length == 0 {

@@ -48,6 +48,8 @@ pub const BENCH: Needs = &[
     PEERS,
     BALANCERS,
     &[
+        Need::Package("dnsmasq", "dnsmasq-base"),
+        Need::Package("openssl", "openssl"),
         Need::Package("ping", "iputils-ping"),
         Need::Package("masscan", "masscan"),
         Need::Package("zmap", "zmap"),
