@@ -118,22 +118,26 @@ impl<'net> Prometheus<'net> {
 
     /// Returns the values that a query gives; none while Prometheus does not stand yet.
     pub fn query(&self, query: &str) -> Vec<String> {
-        let results = self.ask(query).unwrap_or_default();
-        results.iter().filter_map(|result| Some(result["value"][1].as_str()?.to_owned())).collect()
+        values_of(&self.ask(query).unwrap_or_default())
     }
 
     /// Waits until a query gives these values.
     pub fn until(&self, query: &str, values: &[&str]) {
-        let seen = || self.query(query);
-        poll(SCRAPED, || (seen() == values).then_some(())).unwrap_or_else(|| {
-            panic!("{query}: {:?} in place of {values:?}\n{}", seen(), self.log())
-        });
+        let is_as_expected = || self.ask(query).is_ok_and(|results| values_of(&results) == values);
+        if poll(SCRAPED, || is_as_expected().then_some(())).is_none() {
+            let seen = self.ask(query).map_or_else(Value::from, Value::from);
+            panic!("{query}: {seen} in place of {values:?}\n{}", self.log());
+        }
     }
 
     /// Returns what it has logged.
     pub fn log(&self) -> String {
         self.process.stderr()
     }
+}
+
+fn values_of(results: &[Value]) -> Vec<String> {
+    results.iter().filter_map(|result| Some(result["value"][1].as_str()?.to_owned())).collect()
 }
 
 /// Returns the job that scrapes all series of the daemon, as an item of a list.

@@ -243,9 +243,7 @@ fn start_alerting_with_jobs<'net>(
     );
     prometheus.until("sum(heartprobe_targets{state='up'})", &[&up.to_string()]);
     // Until the first scrape, for five seconds, no monitor was there.
-    let unexpected = || prometheus.ask("ALERTS{alertname!='Watchdog', scope!='fleet'}");
-    let is_quiet = || unexpected().is_ok_and(|alerts| alerts.is_empty()).then_some(());
-    assert!(poll(WITHIN, is_quiet).is_some(), "{:#}", Value::from(unexpected().unwrap()));
+    prometheus.until("ALERTS{alertname!='Watchdog', scope!='fleet'}", &[]);
     let routes = folder.path().join("alertmanager.yml");
     fs::write(&routes, sped_up("alertmanager/alertmanager.yml")).unwrap();
     let alertmanager = alertmanager(&net.monitor, &routes, folder.path());
