@@ -155,7 +155,8 @@ fn verdict_combines_pings_and_beats() {
     let host = Host::start(&net.fleet, HOST);
     let service = Service::of(HOST, "web").start(&net.fleet);
     let daemon = Daemon::run(&net.monitor, &watched(&[HOST]));
-    until_up(&daemon, HOST, "web");
+    let scrape = until_up(&daemon, HOST, "web");
+    assert_eq!(scrape.changes_to("zombie"), 0, "{}", daemon.log());
     // Whether the host answers, whether the service beats, and what that makes of the target.
     let steps = [
         (true, true, State::Up),
