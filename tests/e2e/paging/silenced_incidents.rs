@@ -4,6 +4,7 @@ use std::{
     fs,
     io::{BufRead as _, BufReader, Read as _, Write as _},
     net::{SocketAddr, TcpStream},
+    path::Path,
     sync::{Arc, Mutex},
     time::{Duration, SystemTime},
 };
@@ -136,6 +137,13 @@ fn silence_outage(net: &Net, daemon: &Daemon<'_>, receivers: &Receivers) -> Stri
 const SILENCED: [&str; 4] =
     ["CRITICAL SILENCED(root: power)", "trigger acknowledge", "firing resolved", "start"];
 
+/// Returns the `command` of a rule, which writes each target as a line of `file`.
+fn command_that_appends_to(file: &Path) -> String {
+    let script = file.with_extension("sh");
+    fs::write(&script, format!("echo $HEARTPROBE_TARGET >> {}\n", file.display())).unwrap();
+    format!("command: {{start: [sh, {}]}}", script.display())
+}
+
 fn status_code(net: &Net) -> Option<i32> {
     net.monitor.enter(|| heartprobe().arg("status").output().unwrap().status.code())
 }
@@ -146,10 +154,8 @@ fn silence_survives_a_kill_holds_back_commands_and_ends_with_the_real_recovery()
     let net = Net::new();
     let files = folder();
     let restarts = files.path().join("restarts");
-    let script = files.path().join("restart");
-    fs::write(&script, format!("echo $HEARTPROBE_TARGET >> {}\n", restarts.display())).unwrap();
-    let rule = "{name: restart, states: [dead], at_most: 100%, command: {start: [sh, SCRIPT]}}";
-    let rule = rule.replace("SCRIPT", script.to_str().unwrap());
+    let command = command_that_appends_to(&restarts);
+    let rule = format!("{{name: restart, states: [dead], at_most: 100%, {command}}}");
     let receivers = Receivers::start(&net);
     let daemon = Daemon::run(&net.monitor, CONFIG);
     let id = silence_outage(&net, &daemon, &receivers);
@@ -186,10 +192,8 @@ fn silenced_host_leaves_its_place_under_at_most_to_the_next() {
     let net = Net::new();
     let files = folder();
     let restarts = files.path().join("restarts");
-    let script = files.path().join("restart");
-    fs::write(&script, format!("echo $HEARTPROBE_TARGET >> {}\n", restarts.display())).unwrap();
-    let rule = "{name: restart, states: [dead], command: {start: [sh, SCRIPT]}}";
-    let rule = rule.replace("SCRIPT", script.to_str().unwrap());
+    let command = command_that_appends_to(&restarts);
+    let rule = format!("{{name: restart, states: [dead], {command}}}");
     let restarted = || fs::read_to_string(&restarts).unwrap_or_default();
     let _receivers = Receivers::start(&net);
     let daemon = Daemon::run(&net.monitor, &format!("{CONFIG}- {rule}\n"));
