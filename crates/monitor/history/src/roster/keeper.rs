@@ -68,7 +68,8 @@ async fn keep(kind: SpanKind, live: &Live, events: &HistoryFolder) {
             continue;
         }
         let is_large = present.fleet.is_large();
-        let before = before.filter(|_| kind == SpanKind::Members && is_large);
+        let may_append = kind == SpanKind::Members && is_large;
+        let before = if may_append { before } else { None };
         let folder = folder(&events.path);
         let most = events.most / 2;
         let known = board.membership.load_full();
