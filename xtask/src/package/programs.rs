@@ -122,11 +122,12 @@ impl Compiler {
     }
 }
 
-/// Makes the usual release build. Selecting one package would change the features of dependencies,
-/// and compile them again.
+/// Builds both programs as the usual release build does. Selecting their packages would change the
+/// features of dependencies, and compile them again.
 pub fn release_build(root: &Path) -> Result<Vec<Artifact>> {
     let arguments = ["build", "--release", "--locked", "--target-dir", "target"];
-    process::build(process::cargo().current_dir(root).args(arguments))
+    let programs = Product::ALL.map(|product| format!("--bin={}", product.name()));
+    process::build(process::cargo().current_dir(root).args(arguments).args(programs))
 }
 
 /// Links the agent statically, from the libraries of [`release_build`].
@@ -134,13 +135,17 @@ pub fn link_static_agent(root: &Path, artifacts: &[Artifact]) -> Result<PathBuf>
     let program = root.join("target/release/heartprobe-agent-static");
     // The folders of libraries differ between versions of cargo.
     let files = artifacts.iter().flat_map(|artifact| &artifact.filenames);
-    let folders: BTreeSet<_> = files.filter_map(|file| file.parent()).collect();
+    let folders: BTreeSet<_> = files.clone().filter_map(|file| file.parent()).collect();
+    let mut files = files.filter_map(|file| file.to_str());
+    let library = files
+        .find(|file| file.contains("/libheartprobe_agent") && file.ends_with("rlib"))
+        .context("cargo has not named the library of the agent")?;
     process::run(
         Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()))
             .current_dir(root)
             .args(["crates/host/agent/src/main.rs", "--edition=2024", "-O"])
             .args(["-Ctarget-feature=+crt-static", "-Cstrip=symbols"])
-            .arg("--extern=heartprobe_agent=target/release/libheartprobe_agent.rlib")
+            .arg(format!("--extern=heartprobe_agent={library}"))
             .args(folders.iter().map(|folder| format!("-Ldependency={}", folder.display())))
             .arg("-o")
             .arg(&program),
