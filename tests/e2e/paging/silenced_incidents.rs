@@ -217,6 +217,9 @@ fn end_of_a_silence_pages_again_under_a_new_id() {
     let daemon = Daemon::run(&net.monitor, CONFIG);
     let id = silence_outage(&net, &daemon, &receivers);
 
+    let by_host = || heartprobe().args(["maintenance", "end", HOSTS[0]]).output().unwrap();
+    let refusal = String::from_utf8(net.monitor.enter(by_host).stderr).unwrap();
+    assert!(refusal.contains(&format!("run: heartprobe maintenance end {id}")), "{refusal}");
     let ended = printed(&net.monitor, &format!("maintenance end {id}"));
     assert!(ended.starts_with(&format!("ended: silence of incident {id}")), "{ended}");
     // The messages about two incidents are sent at the same time, and can overtake each other.
