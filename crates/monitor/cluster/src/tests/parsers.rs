@@ -42,7 +42,8 @@ proptest! {
         if status.update(&[&[0xff], &bytes[..]].concat()) {
             let mut again = MemberStatus::default();
             prop_assert!(again.update(&status.encode()));
-            prop_assert_eq!(again, status);
+            // What this version writes never asks for the carrier.
+            prop_assert_eq!(again, MemberStatus { reads_plain_topics: true, ..status });
         }
     }
 
