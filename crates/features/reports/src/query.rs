@@ -106,9 +106,7 @@ impl ReportQuery {
         if self.by.as_deref().is_some_and(|name| !is_label_name(name)) {
             return Err("by: expected the name of one label, such as site".to_owned());
         }
-        // A report names its period in whole seconds, and must cover exactly that.
-        let whole = |time: u64| time - time % 1_000;
-        let now = whole(self.as_of.map_or(now, |time| time.0.min(now)));
+        let now = self.as_of.map_or(now, |time| time.0.min(now));
         let zone = calendar::time_zone(Some(self.time_zone.as_deref().unwrap_or("UTC")))?;
         let asked = match (&self.month, self.since, self.until) {
             (Some(month), None, None) => calendar::month(month, &zone)?,
@@ -120,7 +118,7 @@ impl ReportQuery {
                     ..until.map_or(now, |until| until.0)
             }
         };
-        let time = whole(asked.start)..asked.end.min(now);
+        let time = asked.start..asked.end.min(now);
         match (time.is_empty(), &self.month) {
             (true, Some(month)) => Err(format!("month: {month} has not begun")),
             (true, None) => Err("since: expected a time before until and before now".to_owned()),
@@ -134,6 +132,11 @@ mod tests {
     use super::*;
 
     #[test]
+    fn report_includes_the_running_second() {
+        assert_eq!(ReportQuery::default().period(60_900).unwrap().time.end, 60_900);
+    }
+
+    #[test]
     fn report_ends_now_at_the_latest() {
         let period = |query: ReportQuery| {
             query.period(60_000).ok().map(|period| (period.time, period.remaining))
@@ -145,8 +148,8 @@ mod tests {
                 ..ReportQuery::default()
             })
         };
-        assert_eq!(between(1_001, 2_000), Some((1_000..2_000, 0)));
-        assert_eq!(between(1, 70_000), Some((0..60_000, 10_000)));
+        assert_eq!(between(1, 2), Some((1..2, 0)));
+        assert_eq!(between(1, 70_000), Some((1..60_000, 10_000)));
         assert_eq!(between(60_000, 70_000), None);
         let repeated = ReportQuery {
             until: Some(TimeParameter(70_000)),

@@ -229,6 +229,7 @@ pub(super) fn make(
     let report = FleetReport {
         since: time(period.time.start),
         until: time(period.time.end),
+        unix_ms: [period.time.start, period.time.end],
         service: query.service.clone(),
         missing: describe_missing(live, &history, period)?,
         time_zone: calendar::zone_name(&period.zone),

@@ -14,6 +14,9 @@ pub struct FleetReport {
     pub since: String,
     /// When it ended.
     pub until: String,
+    /// Both times in ms since the Unix epoch, so that the report can be repeated exactly.
+    #[serde(default)]
+    pub unix_ms: [u64; 2],
     /// The service whose availability this is; absent for that of hosts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<String>,

@@ -159,6 +159,7 @@ pub(super) async fn make(
         service: None,
         since: time(period.time.start),
         until: time(period.time.end),
+        unix_ms: [period.time.start, period.time.end],
         missing: (!missing.is_empty()).then(|| missing.join("; ")),
         time_zone: "UTC".to_owned(),
         objective: query.objective,

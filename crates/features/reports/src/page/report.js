@@ -115,10 +115,11 @@ export function show(report, view) {
 
 /**
  * Returns the properties of the link to all rows. It has the times of the report, however much later it is followed.
- * @param {{ since: string, until: string, parameters: Record<string, string> }} report
+ * @param {{ unix_ms: number[], parameters: Record<string, string> }} report
  * @returns {object}
  */
-function csvOf({ since, until, parameters }) {
+function csvOf({ unix_ms: times, parameters }) {
+    const [since, until] = times.map((time) => new Date(time).toISOString());
     // The budget also counts the rest of a period that is still running.
     const isRunning = Date.parse(parameters.until) > Date.parse(until);
     const period = parameters.month ? {} : { since, until: isRunning ? parameters.until : until };
