@@ -128,7 +128,8 @@ fn downloads_have_the_times_of_their_page() {
     let net = Net::new();
     let (files, _) = record_minutes();
     let daemon = Daemon::run_in(files, &net.monitor, CONFIG);
-    daemon.until_targets(1, "dead", Duration::from_mins(1));
+    let downtime = || daemon.json("report")["total"]["down_seconds"].as_f64();
+    assert!(eventually(Duration::from_mins(1), || downtime() > Some(0.0)));
     let browser = Browser::start(&net.monitor);
     // The page keeps what it has, as it does between two updates.
     browser.run_before_pages("const start = Date.now(); Date.now = () => start;");
@@ -143,9 +144,7 @@ fn downloads_have_the_times_of_their_page() {
         let [since, until] = [23, 24].map(|at| first[1][at].parse::<Timestamp>().unwrap());
         assert!(period != "10m" || until.duration_since(since).as_mins() == 10);
 
-        let has_grown =
-            || daemon.json("report")["total"]["down_seconds"].as_f64() > Some(down + 2.0);
-        assert!(eventually(Duration::from_mins(1), has_grown));
+        assert!(eventually(Duration::from_mins(1), || downtime() > Some(down + 2.0)));
         assert_eq!(download(&browser, ".report-form [download]"), first);
     }
     browser.open(&format!("http://{}/targets/web/web-1?since=1h", Daemon::web()));

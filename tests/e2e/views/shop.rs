@@ -9,6 +9,7 @@ use heartprobe_tests::{
     daemon::Daemon,
     net::Net,
     peer::Host,
+    process::eventually,
     require_root,
     server::{Answer, Server},
 };
@@ -288,6 +289,9 @@ fn events_are_paged_back_and_filtered() {
     // No host answers, so each becomes critical and then dead.
     let daemon = Daemon::run(&net.monitor, &fleet(&["198.19.0.0/26"]));
     daemon.until_targets(62, "dead", WITHIN);
+    // An event is written shortly after its verdict.
+    let deaths = || daemon.json("events?limit=1000").to_string().matches(r#""to":"dead""#).count();
+    assert!(eventually(WITHIN, || deaths() == 62), "{}", deaths());
     let browser = Browser::start(&net.monitor);
     let shop = Shop { daemon, browser, hosts: Vec::new(), servers: Vec::new() };
     let rows = |count: usize| {
