@@ -9,14 +9,14 @@ use std::{
     fs::File,
     io::{Read as _, Seek as _},
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::{Child, Command, Stdio},
     time::Duration,
 };
 
 use anyhow::{Context as _, Result, ensure};
 use rustix::{
     fs::{MemfdFlags, memfd_create},
-    process::{Pid, Signal, kill_process_group},
+    process::{Pid, Resource, Rlimit, Signal, kill_process_group, prlimit},
 };
 
 use super::isolate;
@@ -24,6 +24,10 @@ use crate::{process, setup};
 
 /// A test that takes longer is killed, and fails.
 const TIME_LIMIT: Duration = Duration::from_mins(6);
+
+/// A test that yields the CPU can wait for it during all end-to-end tests. So [`TIME_LIMIT`]
+/// applies to its CPU time, and this limit only ends a deadlock.
+const TIME_LIMIT_WHILE_YIELDING: Duration = Duration::from_mins(30);
 
 /// The reason in the `#[ignore]` of the unit tests that load eBPF programs.
 const NEEDS_ROOT: &str = "needs root";
@@ -39,6 +43,8 @@ pub struct TestCase {
     variables: Vec<(&'static str, OsString)>,
     /// Whether to disregard `#[ignore]`.
     pub runs_if_ignored: bool,
+    /// Whether it runs at a lower priority than the end-to-end tests.
+    pub yields_cpu: bool,
 }
 
 /// How a test ended.
@@ -64,6 +70,7 @@ impl TestCase {
             package_folder: package_folder.into(),
             variables: Vec::new(),
             runs_if_ignored: false,
+            yields_cpu: false,
         };
         Ok(names.map(case).collect())
     }
@@ -113,7 +120,11 @@ impl TestCase {
             .stdout(stdout.try_clone()?)
             .stderr(stderr.try_clone()?);
         let mut child = test.spawn()?;
-        let status = process::wait_within(&mut child, "the test", TIME_LIMIT);
+        let mut limit = TIME_LIMIT;
+        if self.yields_cpu && limit_cpu_time(&child, TIME_LIMIT).is_ok() {
+            limit = TIME_LIMIT_WHILE_YIELDING;
+        }
+        let status = process::wait_within(&mut child, "the test", limit);
         // A test that hangs or fails can leave a browser behind. Usually its group is empty.
         let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
         let result = status.and_then(|status| {
@@ -122,6 +133,13 @@ impl TestCase {
         });
         Ok(Outcome::new(result, &read(stdout)?, &read(stderr)?))
     }
+}
+
+/// Lets the kernel end a process with SIGXCPU once it has used so much CPU time.
+fn limit_cpu_time(child: &Child, limit: Duration) -> Result<()> {
+    let limit = Rlimit { current: Some(limit.as_secs()), maximum: None };
+    prlimit(Some(Pid::from_child(child)), Resource::Cpu, limit)?;
+    Ok(())
 }
 
 fn read(mut file: File) -> Result<String> {
@@ -166,11 +184,22 @@ impl fmt::Display for Outcome {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::process::ExitStatusExt as _;
+
     use anyhow::anyhow;
 
     use super::*;
 
     const PASSED: &str = "test a ... ok\n\ntest result: ok. 1 passed; 0 failed";
+
+    #[test]
+    fn endless_loop_ends_at_the_limit_of_cpu_time() {
+        let mut child = Command::new("sh");
+        let mut child = child.args(["-c", "ulimit -c 0; while :; do :; done"]).spawn().unwrap();
+        limit_cpu_time(&child, Duration::from_secs(1)).unwrap();
+        let status = process::wait_within(&mut child, "the loop", TIME_LIMIT).unwrap();
+        assert_eq!(status.signal(), Some(Signal::XCPU.as_raw()));
+    }
 
     #[test]
     fn only_a_test_that_ran_to_its_end_passes() {

@@ -124,12 +124,13 @@ impl Lane {
 fn enqueue([waiting, heavy, computing]: &mut [Lane; 3], mut cases: Vec<TestCase>) {
     let rank = |case: &TestCase| FIRST.iter().take_while(|name| !case.matches(&[name])).count();
     cases.sort_by_cached_key(rank);
-    for case in cases {
+    for mut case in cases {
         if case.matches(HEAVY) {
             heavy.queue.push_back(case);
         } else if case.is_e2e() && !case.matches(COMPUTING) {
             waiting.queue.push_back(case);
         } else {
+            case.yields_cpu = true;
             computing.queue.push_back(case);
         }
     }
