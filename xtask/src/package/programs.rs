@@ -135,17 +135,19 @@ pub fn link_static_agent(root: &Path, artifacts: &[Artifact]) -> Result<PathBuf>
     let program = root.join("target/release/heartprobe-agent-static");
     // The folders of libraries differ between versions of cargo.
     let files = artifacts.iter().flat_map(|artifact| &artifact.filenames);
-    let folders: BTreeSet<_> = files.clone().filter_map(|file| file.parent()).collect();
-    let mut files = files.filter_map(|file| file.to_str());
-    let library = files
-        .find(|file| file.contains("/libheartprobe_agent") && file.ends_with("rlib"))
+    let folders: BTreeSet<_> = files.filter_map(|file| file.parent()).collect();
+    let library = artifacts
+        .iter()
+        .filter(|artifact| artifact.target.name == "heartprobe_agent")
+        .flat_map(|artifact| &artifact.filenames)
+        .find(|file| file.extension().is_some_and(|extension| extension == "rlib"))
         .context("cargo has not named the library of the agent")?;
     process::run(
         Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()))
             .current_dir(root)
             .args(["crates/host/agent/src/main.rs", "--edition=2024", "-O"])
             .args(["-Ctarget-feature=+crt-static", "-Cstrip=symbols"])
-            .arg(format!("--extern=heartprobe_agent={library}"))
+            .arg(format!("--extern=heartprobe_agent={}", library.display()))
             .args(folders.iter().map(|folder| format!("-Ldependency={}", folder.display())))
             .arg("-o")
             .arg(&program),
