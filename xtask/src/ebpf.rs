@@ -80,7 +80,7 @@ fn find_toolchain() -> Result<Toolchain> {
 
 /// `cargo SUBCOMMAND` over the eBPF programs.
 fn command(root: &Path, toolchain: &Toolchain, subcommand: &str) -> Result<Command> {
-    let mut command = toolchain.cargo(root, subcommand)?;
+    let mut command = toolchain.cargo(subcommand);
     command
         .current_dir(root.join("probe-ebpf"))
         .args(["--target", TARGET, "-Zbuild-std=core"])

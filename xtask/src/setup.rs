@@ -35,6 +35,7 @@ pub enum Need {
     /// A program, and the system package that has it.
     Package(&'static str, &'static str),
     EbpfCompiler,
+    EbpfLinker,
     Service(Service),
     Postgres,
     EmulatorFiles,
@@ -62,6 +63,7 @@ impl Need {
             Self::EbpfCompiler => {
                 Toolchain::find().is_some_and(|found| found.has_clippy() || !found.is_debian())
             }
+            Self::EbpfLinker => BPF_LINKER.find(root).is_some(),
             Self::Service(service) => service.is_present(root),
             Self::Postgres => program(root, "postgres").is_some(),
             Self::EmulatorFiles => {
@@ -77,7 +79,7 @@ impl Need {
         match self {
             Self::Package(..) | Self::EbpfCompiler => Method::Install,
             Self::Service(_) | Self::Postgres | Self::EmulatorFiles => Method::Unpack,
-            Self::Cargo(_) | Self::Python(_) | Self::Npm(..) => Method::Download,
+            Self::EbpfLinker | Self::Cargo(_) | Self::Python(_) | Self::Npm(..) => Method::Download,
         }
     }
 
@@ -85,6 +87,7 @@ impl Need {
         match self {
             Self::Package(_, package) | Self::Npm(_, package) => vec![package],
             Self::EbpfCompiler => EBPF_PACKAGES.into(),
+            Self::EbpfLinker => vec![BPF_LINKER.name],
             Self::Service(service) => vec![service.package],
             Self::Postgres => vec!["postgresql"],
             Self::EmulatorFiles => vec!["qemu-system-common"],
@@ -104,6 +107,11 @@ impl Need {
                     packages::candidate(package)?;
                 }
                 packages::install(&self.packages())
+            }
+            Self::EbpfLinker => {
+                let toolchain = Toolchain::find().context("no toolchain here can build for BPF")?;
+                let prefix = toolchain.llvm_prefix(root)?;
+                BPF_LINKER.install(root, &[("LLVM_PREFIX", &prefix)])
             }
             Self::Service(service) => service.unpack(root),
             Self::Postgres => postgres::link(root),

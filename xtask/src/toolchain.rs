@@ -2,6 +2,7 @@
 
 use std::{
     env, fs,
+    os::unix::fs::symlink,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -88,9 +89,8 @@ impl Toolchain {
         self.program("cargo-clippy").is_file() && self.program("clippy-driver").is_file()
     }
 
-    /// Returns a cargo command of its own, with an environment in which rustc and bpf-linker find each their own; what holds for
-    /// the build of this program must not reach it.
-    pub fn cargo(&self, root: &Path, subcommand: &str) -> Result<Command> {
+    /// Returns a command of its cargo, without the settings of this program's own build.
+    pub fn cargo(&self, subcommand: &str) -> Command {
         // Called by itself, for `cargo clippy` would look for it among the programs that cargo installed, and find rustup's.
         let program = match subcommand {
             "clippy" => "cargo-clippy",
@@ -112,23 +112,25 @@ impl Toolchain {
             .env("RUSTC", self.program("rustc"))
             .env("CARGO", self.program("cargo"))
             // `-Z` flags and the inline assembly of aya-ebpf, on a compiler that is not a nightly.
-            .env("RUSTC_BOOTSTRAP", "1")
-            .env("LD_LIBRARY_PATH", self.llvm_folder(root)?);
-        Ok(command)
+            .env("RUSTC_BOOTSTRAP", "1");
+        command
     }
 
-    /// Returns a folder for `LD_LIBRARY_PATH` with this LLVM alone in it: bpf-linker opens the first file there that is named
-    /// `libLLVM*.so`, and in the system's folder that may be any other version.
-    fn llvm_folder(&self, root: &Path) -> Result<PathBuf> {
-        let folder = root.join("target/tools/llvm");
-        let link = folder.join(format!("libLLVM-{LLVM}.so"));
-        if fs::read_link(&link).ok().as_ref() != Some(&self.llvm) {
-            fs::create_dir_all(&folder).context("create the folder for LLVM")?;
-            // It may or may not be there; what matters is the link that comes after.
-            let _ = fs::remove_file(&link);
-            std::os::unix::fs::symlink(&self.llvm, &link).context("link the LLVM library")?;
+    /// Returns a folder that bpf-linker takes for an installation of this LLVM. It needs only the
+    /// library, which saves installing LLVM's development package.
+    pub fn llvm_prefix(&self, root: &Path) -> Result<PathBuf> {
+        let prefix = root.join("target/tools/llvm");
+        let folder = prefix.join("lib");
+        if folder.exists() {
+            fs::remove_dir_all(&folder).context("remove the links to an earlier LLVM")?;
         }
-        Ok(folder)
+        fs::create_dir_all(&folder).context("create the folder for LLVM")?;
+        let versioned_name = self.llvm.file_name().context("the LLVM library has no name")?;
+        // The build looks for the first name, and the built program for the second.
+        for name in ["libLLVM.so".as_ref(), versioned_name] {
+            symlink(&self.llvm, folder.join(name)).context("link the LLVM library")?;
+        }
+        Ok(prefix)
     }
 
     fn program(&self, name: &str) -> PathBuf {

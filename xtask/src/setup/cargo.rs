@@ -40,15 +40,21 @@ impl CargoTool {
     /// Returns the program's path, and builds the program first if necessary.
     pub fn ensure(&self, root: &Path) -> Result<PathBuf> {
         if self.find(root).is_none() {
-            println!("{}: building {}", self.name, self.version);
-            process::run(
-                process::cargo()
-                    .args(["install", "--quiet", "--locked", "--force", self.name])
-                    .args(["--version", self.version, "--root"])
-                    .arg(root.join("target/tools"))
-                    .args(self.options),
-            )?;
+            self.install(root, &[])?;
         }
         self.find(root).with_context(|| format!("{} does not start", self.name))
+    }
+
+    /// Builds the program, with these variables in the environment of its build.
+    pub fn install(&self, root: &Path, variables: &[(&str, &Path)]) -> Result<()> {
+        println!("{}: building {}", self.name, self.version);
+        process::run(
+            process::cargo()
+                .args(["install", "--quiet", "--locked", "--force", self.name])
+                .args(["--version", self.version, "--root"])
+                .arg(root.join("target/tools"))
+                .args(self.options)
+                .envs(variables.iter().copied()),
+        )
     }
 }

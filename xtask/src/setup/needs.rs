@@ -84,7 +84,7 @@ const PEERS: &[Need] = &[
 ];
 
 /// For building and linting the eBPF programs.
-pub const EBPF: Needs = &[&[Need::EbpfCompiler, Need::Cargo(BPF_LINKER)]];
+pub const EBPF: Needs = &[&[Need::EbpfCompiler, Need::EbpfLinker]];
 
 /// For booting other kernels.
 pub const KERNELS: Needs = &[
@@ -111,13 +111,12 @@ pub const DEPENDENCIES: Needs = &[&[Need::Cargo(CARGO_DENY)]];
 
 pub const BPF_LINKER: CargoTool = CargoTool {
     name: "bpf-linker",
-    version: "0.10.3",
-    // Another version may need another LLVM.
-    accepts: "0.10.3",
+    version: "0.13.0",
+    // Another version may build another object.
+    accepts: "0.13.0",
     options: &[
-        // LLVM is loaded at run time, so the build needs none.
         "--no-default-features",
-        "--features=rust-llvm-22",
+        "--features=llvm-22",
         // LLVM does all of the work, so optimizing the linker itself only costs minutes.
         "--config=profile.release.opt-level=0",
         "--config=profile.release.debug=false",
