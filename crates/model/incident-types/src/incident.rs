@@ -330,7 +330,7 @@ pub struct Incident {
     /// For loss or delay in a scope of several sites: the affected ones, the worst first.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub worst_sites: String,
-    /// The first of them. While it is empty, they are ranked anew.
+    /// The first of them. While it is empty, they are ranked again.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub worst_site: String,
     /// How well `since` is known, for a symptom that takes minutes to notice.

@@ -27,11 +27,11 @@ pub fn excerpt(input: &[u8], sent: &[&[u8]]) -> Option<String> {
 /// quoted it, changed its case or cut it short.
 fn repeats(word: &str, sent: &str) -> bool {
     let word = word.to_lowercase();
-    let is_alike = |got: &str, own: &str| {
-        got == own || got.len() >= 3 && own.contains(got) || own.len() >= 5 && got.contains(own)
+    let is_alike = |got: &str, part: &str| {
+        got == part || got.len() >= 3 && part.contains(got) || part.len() >= 5 && got.contains(part)
     };
-    sent.split_whitespace().any(|own| is_alike(&word, own))
-        || tokens(&word).any(|got| tokens(sent).any(|own| is_alike(got, own)))
+    sent.split_whitespace().any(|part| is_alike(&word, part))
+        || tokens(&word).any(|got| tokens(sent).any(|part| is_alike(got, part)))
 }
 
 fn tokens(text: &str) -> impl Iterator<Item = &str> {

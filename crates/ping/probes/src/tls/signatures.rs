@@ -1,5 +1,5 @@
 //! Remembers which signatures of certificates are valid. That depends on no time and no setting,
-//! and is nearly all the cost of a chain. So a reload, after which each chain is verified anew,
+//! and is nearly all the cost of a chain. So a reload, after which each chain is verified again,
 //! does not overload the monitor, and thousands of chains share the check of their intermediate.
 //!
 //! The signature of a handshake does not come here.
