@@ -11,8 +11,7 @@ use anyhow::{Context as _, Result};
 use object::build::elf::{Builder, SectionData};
 
 use crate::{
-    digest, process,
-    setup::BPF_LINKER,
+    digest, process, setup,
     toolchain::{self, Toolchain},
 };
 
@@ -23,7 +22,7 @@ const COMPILER: &str = "probe-ebpf/heartprobe.bpf.compiler";
 
 /// Returns whether all is there that the build needs.
 pub fn can_build(root: &Path) -> bool {
-    Toolchain::find().is_some() && BPF_LINKER.find(root).is_some()
+    setup::ebpf_linker(root).is_some()
 }
 
 /// Builds the object and puts it where it is committed, with the digest of its sources.
@@ -95,7 +94,7 @@ fn command(root: &Path, toolchain: &Toolchain, subcommand: &str) -> Result<Comma
 /// Returns the flags of the BPF target.
 fn flags(root: &Path, toolchain: &Toolchain) -> Result<OsString> {
     let mut flags = OsString::from("-Clinker=");
-    let linker = BPF_LINKER.find(root);
+    let linker = setup::ebpf_linker(root);
     flags.push(linker.context("there is no bpf-linker: run cargo xtask setup")?);
     for flag in [
         // 32-bit jumps and arithmetic: kernel 5.1 or later.

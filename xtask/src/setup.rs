@@ -63,7 +63,7 @@ impl Need {
             Self::EbpfCompiler => {
                 Toolchain::find().is_some_and(|found| found.has_clippy() || !found.is_debian())
             }
-            Self::EbpfLinker => BPF_LINKER.find(root).is_some(),
+            Self::EbpfLinker => ebpf_linker(root).is_some(),
             Self::Service(service) => service.is_present(root),
             Self::Postgres => program(root, "postgres").is_some(),
             Self::EmulatorFiles => {
@@ -193,6 +193,15 @@ pub fn programs(root: &Path) -> PathBuf {
 pub fn program(root: &Path, program: &str) -> Option<PathBuf> {
     let unpacked = programs(root).join(program);
     installed(program).or_else(|| unpacked.is_file().then_some(unpacked))
+}
+
+/// Returns the path of bpf-linker, if the setup has built it with the toolchain's LLVM. With
+/// another LLVM, it could build another object.
+pub fn ebpf_linker(root: &Path) -> Option<PathBuf> {
+    if !Toolchain::find()?.has_llvm_prefix(root) {
+        return None;
+    }
+    BPF_LINKER.find(root)
 }
 
 /// Returns what to do if one of these programs is missing.

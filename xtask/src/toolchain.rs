@@ -14,6 +14,9 @@ use crate::process::answer;
 /// The version of LLVM that the pinned bpf-linker speaks.
 pub const LLVM: u32 = 22;
 
+/// Where bpf-linker finds LLVM, relative to the top of the repository.
+const LLVM_PREFIX: &str = "target/tools/llvm";
+
 /// A compiler with the sources of its `core`, and the LLVM library for bpf-linker.
 pub struct Toolchain {
     /// What it is, for people.
@@ -119,7 +122,7 @@ impl Toolchain {
     /// Returns a folder that bpf-linker takes for an installation of this LLVM. It needs only the
     /// library, which saves installing LLVM's development package.
     pub fn llvm_prefix(&self, root: &Path) -> Result<PathBuf> {
-        let prefix = root.join("target/tools/llvm");
+        let prefix = root.join(LLVM_PREFIX);
         let folder = prefix.join("lib");
         if folder.exists() {
             fs::remove_dir_all(&folder).context("remove the links to an earlier LLVM")?;
@@ -131,6 +134,12 @@ impl Toolchain {
             symlink(&self.llvm, folder.join(name)).context("link the LLVM library")?;
         }
         Ok(prefix)
+    }
+
+    /// Returns whether that folder leads to this LLVM.
+    pub fn has_llvm_prefix(&self, root: &Path) -> bool {
+        let link = root.join(LLVM_PREFIX).join("lib/libLLVM.so");
+        fs::read_link(link).is_ok_and(|library| library == self.llvm)
     }
 
     fn program(&self, name: &str) -> PathBuf {
