@@ -120,6 +120,8 @@ fn failure_from_a_monitors_last_run_counts_only_if_it_is_the_newest_beat() {
     // The third monitor stays away, so that one vote stands against one.
     let first = first.restart_unready(Signal::TERM, || {
         drop(third);
+        // The kernel would still deliver the votes of the last run, in which the failure was fresh.
+        until_heard(&second, 0);
         cluster.set_reachable(1, true);
         beat(HOST, "--ack", 1);
         until(&second, HOST, [State::Up; 2]);
