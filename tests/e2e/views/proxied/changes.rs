@@ -280,6 +280,8 @@ fn other_site_shows_the_page_but_changes_nothing() {
     assert!(has_reloaded());
 
     browser.enter_frame();
+    // This banner pushes the button down when it appears.
+    shows(&browser, "#warnings", "The last reload failed");
     open_form(&browser, "#place .change", "1 host");
     shows(&browser, "dialog .note", "A frame cannot make changes");
     browser.write("dialog [name=reason]", &format!("forged{ENTER}"));
