@@ -120,7 +120,7 @@ fn failure_from_a_monitors_last_run_counts_only_if_it_is_the_newest_beat() {
     // The third monitor stays away, so that one vote stands against one.
     let first = first.restart_unready(Signal::TERM, || {
         drop(third);
-        // The kernel would still deliver the votes of the last run, in which the failure was fresh.
+        // While the old stream is open, the kernel can retransmit the votes of the last run.
         until_heard(&second, 0);
         cluster.set_reachable(1, true);
         beat(HOST, "--ack", 1);
