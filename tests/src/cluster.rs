@@ -110,15 +110,18 @@ pub fn until_live(daemon: &Daemon<'_>, monitors: u64) {
 /// Waits until a monitor hears the votes of so many others.
 pub fn until_heard(daemon: &Daemon<'_>, others: usize) {
     let what = format!("the votes of {others} other monitors are heard");
+    daemon.until(&what, after(8) + SILENCE, |scrape| hears(daemon, scrape, others));
+}
+
+/// Returns whether a monitor with this scrape hears the votes of so many others.
+pub fn hears(daemon: &Daemon<'_>, scrape: &Scrape, others: usize) -> bool {
+    let ages = scrape.all("heartprobe_cluster_peer_age_seconds", &[]);
+    if ages.filter(|age| age.value < 3.0).count() != others {
+        return false;
+    }
     // The age of a peer that was never heard counts from the start, so it is low at first.
-    let heard = || {
-        let cluster = daemon.json("cluster");
-        let members = cluster["members"].as_array().expect("a cluster has members").iter();
-        let peers = members.filter(|member| member["name"] != cluster["monitor"]);
-        peers.filter(|peer| peer["heard"] == true).count()
-    };
-    daemon.until(&what, after(8) + SILENCE, |scrape| {
-        let ages = scrape.all("heartprobe_cluster_peer_age_seconds", &[]);
-        ages.filter(|age| age.value < 3.0).count() == others && heard() == others
-    });
+    let cluster = daemon.json("cluster");
+    let members = cluster["members"].as_array().expect("a cluster has members").iter();
+    let peers = members.filter(|member| member["name"] != cluster["monitor"]);
+    peers.filter(|peer| peer["heard"] == true).count() == others
 }

@@ -9,7 +9,7 @@ use std::{
 use heartprobe_live::incidents::report::rfc3339;
 use heartprobe_tests::{
     browser::Browser,
-    cluster::{Cluster, configure, folder_with_key},
+    cluster::{Cluster, configure, folder_with_key, hears},
     daemon::{Daemon, folder, heartprobe},
     net::{Namespace, Net},
     process::poll,
@@ -132,10 +132,7 @@ fn monitors_agree_on_the_past_after_a_partition_and_a_lost_disk() {
     fleet.kill(&host(0, 1));
     let mut monitors: Vec<_> = (0..4).map(start).collect();
     for monitor in &monitors {
-        monitor.until("all peers are heard", WITHIN, |scrape| {
-            let ages = scrape.all("heartprobe_cluster_peer_age_seconds", &[]);
-            ages.filter(|age| age.value < 3.0).count() == 3
-        });
+        monitor.until("all peers are heard", WITHIN, |scrape| hears(monitor, scrape, 3));
         until_down(monitor, 1);
     }
     let since = now();

@@ -7,7 +7,7 @@ mod rules;
 use std::{collections::BTreeMap, env, process::Command, thread, time::Duration};
 
 use heartprobe_tests::{
-    cluster::Cluster,
+    cluster::{Cluster, hears},
     daemon::{Daemon, heartprobe, heartprobe_at},
     metrics::Scrape,
     process::eventually,
@@ -107,11 +107,9 @@ impl<'net> Trial<'net> {
         for monitor in &self.monitors {
             self.until("all monitors are heard, and have one leader", || {
                 let [own, first] = [monitor, &self.monitors[0]].map(|one| one.json("cluster"));
-                let scrape = monitor.scrape();
-                let ages = scrape.all("heartprobe_cluster_peer_age_seconds", &[]);
                 own["leader"].is_string()
                     && own["leader"] == first["leader"]
-                    && ages.filter(|age| age.value < 3.0).count() == 2
+                    && hears(monitor, &monitor.scrape(), 2)
             });
             self.until("the old agents answer, beat and measure the mesh", || {
                 let scrape = monitor.scrape();
