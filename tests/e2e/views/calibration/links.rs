@@ -9,6 +9,7 @@ use probe_common::siphash::identity;
 pub const GROUPS: [(&str, u8); 2] = [("heartprobe", 64), ("icmp", 65)];
 
 /// The settings, s.
+pub const INTERVAL: f64 = 1.0;
 pub const TIMEOUT: f64 = 0.9;
 pub const LATE_AFTER: f64 = 0.25;
 

@@ -5,9 +5,9 @@
 
 use std::{collections::BTreeMap, net::Ipv4Addr, time::Duration};
 
-use heartprobe_tests::delay_line::LoggedPing;
+use heartprobe_tests::delay_line::{Arrival, LoggedPing};
 
-use super::links::{self, LATE_AFTER, TIMEOUT};
+use super::links::{self, INTERVAL, LATE_AFTER, TIMEOUT};
 
 /// The lowest and the highest value that is possible.
 pub type Bounds = [f64; 2];
@@ -85,17 +85,27 @@ fn loss<'a>(pings: impl Iterator<Item = &'a Ping>) -> Option<Bounds> {
     (all > 0).then(|| [f64::from(lost) / f64::from(all); 2])
 }
 
+/// Returns when the scheduled ping of a round arrived. It need not be the first one: a retry of the
+/// last round's ping may come before it.
+fn scheduled_time(round: &[&LoggedPing], due: f64) -> f64 {
+    let times = round.iter().map(|ping| ping.time.as_secs_f64());
+    let distance = |time: &f64| (time - due).abs();
+    times.min_by(|one, other| distance(one).total_cmp(&distance(other))).unwrap()
+}
+
 impl HostLog {
     fn new(log: &[&LoggedPing]) -> Self {
         let timely = |ping: &&LoggedPing| rtt(ping).filter(|rtt| rtt[1] <= TIMEOUT);
         let rounds = log.chunk_by(|one, next| one.arrival.round == next.arrival.round);
-        let mut scheduled: Vec<_> = rounds
-            .map(|round| Ping {
-                time: round[0].time.as_secs_f64(),
+        let mut scheduled = Vec::<Ping>::new();
+        for round in rounds {
+            let due = scheduled.last().map_or(0.0, |last| last.time + INTERVAL);
+            scheduled.push(Ping {
+                time: scheduled_time(round, due),
                 rtt: union(round.iter().filter_map(timely)),
                 is_in_outage: false,
-            })
-            .collect();
+            });
+        }
         let runs = scheduled.chunk_by_mut(|one, next| one.rtt.is_none() && next.rtt.is_none());
         for ping in runs.filter(|run| run.len() >= DEAD_AFTER).flatten() {
             ping.is_in_outage = true;
@@ -322,4 +332,30 @@ impl Truth {
         let [late, all] = [LATE_AFTER, 0.0].map(|min| self.replies(scope, window, [min, TIMEOUT]));
         (all[0] > 0.0).then(|| [late[0] / all[1], (late[1] / all[0]).min(1.0)])
     }
+}
+
+#[test]
+fn early_retry_does_not_count_as_the_scheduled_ping() {
+    let host = links::hosts_of("site=bursts").next().unwrap();
+    let ping = |(round, millis, rtt): (u32, u64, Option<u64>)| LoggedPing {
+        arrival: Arrival { host: host.address, elapsed: Duration::ZERO, round },
+        source: Ipv4Addr::UNSPECIFIED,
+        time: Duration::from_millis(millis),
+        send_delay: Duration::ZERO,
+        forward_delay: None,
+        rtt: rtt.map(Duration::from_millis),
+        delivered_within: Duration::ZERO,
+    };
+    let log = [
+        (17, 17_500, Some(39)),
+        (18, 18_500, None),
+        (19, 19_450, None),
+        (19, 19_500, None),
+        (20, 19_600, Some(30)),
+        (20, 20_500, Some(30)),
+    ];
+    let truth = Truth::new(&log.map(ping));
+    let shown = |time| truth.judged_quantile(&host.scope(), &[[time; 2]], 5.0, 0.95);
+    assert_eq!(shown(21.0), Some([0.039; 2]));
+    assert_eq!(shown(22.0), Some([0.030; 2]));
 }
