@@ -4,12 +4,14 @@
 //! sends replies later than planned, so tests compare with the log, which has the kernel's time of
 //! each frame.
 //!
-//! Retries look like scheduled pings. But a monitor pings its hosts in turn, so between two pings
-//! to a host that always answers, every other host gets exactly one scheduled ping. A link whose
-//! behaviour depends on that [round](Arrival::round) has a known loss, however often it is retried.
+//! Retries look like scheduled pings. But a monitor pings its hosts in turn, so each host gets one
+//! scheduled ping in each [round](Arrival::round). A link whose behaviour depends on the round has
+//! a known loss, however often it is retried.
+
+mod rounds;
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeSet, HashMap, HashSet},
     net::Ipv4Addr,
     sync::{Arc, Mutex, mpsc},
     time::Duration,
@@ -22,6 +24,7 @@ use probe_common::{
     wire::{Kind, LEN, Message, Packet},
 };
 
+use self::rounds::Rounds;
 use crate::{
     frame::{Datagram, Wrapping},
     net::Namespace,
@@ -31,10 +34,14 @@ use crate::{
 
 /// Offsets in an untagged frame of IPv4 without options.
 const ETHER_TYPE: usize = 12;
+const TTL: usize = 22;
 const PROTOCOL: usize = 23;
 const SOURCE: usize = 26;
 const DESTINATION: usize = 30;
 const PAYLOAD: usize = 34;
+
+/// A ping with a TTL up to this one traces a path. The others have 64.
+const MAX_TRACE_TTL: u8 = 32;
 
 /// What signed replies report: 10 % CPU load and 20 % of the memory.
 const HEALTH: u32 = (1_000 << 16) + 2_000;
@@ -46,7 +53,7 @@ pub struct Arrival {
     pub host: Ipv4Addr,
     /// The time since the line's first ping.
     pub elapsed: Duration,
-    /// How many pings the first address of this host's /24 has had.
+    /// The round of pings to this host's /24. The pings to its first address count them.
     pub round: u32,
 }
 
@@ -82,8 +89,10 @@ struct Log {
     pings: Vec<LoggedPing>,
     /// The replies that have not left yet, with the positions of their pings.
     waiting: HashMap<Vec<u8>, usize>,
+    /// The positions of the pings that trace a path.
+    traces: HashSet<usize>,
     /// By the third byte of the address.
-    rounds: HashMap<u8, u32>,
+    rounds: HashMap<u8, Rounds>,
 }
 
 /// When a reply is due, since the Unix epoch, the position of its ping, and its frame.
@@ -120,9 +129,15 @@ impl DelayLine {
         Self { log, _workers: [sender, receiver] }
     }
 
-    /// Returns all pings so far, in the order of their arrival.
+    /// Returns the pings so far, in the order of their arrival. Those that trace a path are left
+    /// out, because they count in no figure.
     pub fn log(&self) -> Vec<LoggedPing> {
-        locked(&self.log).pings.clone()
+        let log = locked(&self.log);
+        let pings = log.pings.iter().enumerate();
+        pings
+            .filter(|(position, _)| !log.traces.contains(position))
+            .map(|(_, ping)| *ping)
+            .collect()
     }
 }
 
@@ -149,12 +164,16 @@ impl Log {
         if echo.is_none() && (message.is_none() || Datagram::parse(bytes).is_none()) {
             return None;
         }
-        let round = self.rounds.entry(network).or_default();
-        *round += u32::from(last == 1);
+        let host = Ipv4Addr::new(198, 18, network, last);
+        let is_trace = bytes[TTL] <= MAX_TRACE_TTL;
+        let rounds = self.rounds.entry(network).or_default();
+        if !is_trace {
+            rounds.add(last, time);
+        }
         let arrival = Arrival {
-            host: Ipv4Addr::new(198, 18, network, last),
+            host,
             elapsed: time.saturating_sub(self.pings.first().map_or(time, |first| first.time)),
-            round: *round,
+            round: rounds.of(last, time),
         };
         let stamped = message.map_or(time, |ping| Duration::from_nanos(ping.time + clock_offset()));
         let delay = link(arrival);
@@ -169,6 +188,9 @@ impl Log {
             rtt: None,
             delivered_within: Duration::ZERO,
         });
+        if is_trace {
+            self.traces.insert(self.pings.len() - 1);
+        }
         let due = time + delay?;
         let reply = echo.or_else(|| pong(bytes, message?, time + forward_delay?, key))?;
         let position = self.pings.len() - 1;

@@ -351,11 +351,11 @@ fn early_retry_does_not_count_as_the_scheduled_ping() {
         (18, 18_500, None),
         (19, 19_450, None),
         (19, 19_500, None),
-        (20, 19_600, Some(30)),
+        (20, 20_050, Some(30)),
         (20, 20_500, Some(30)),
     ];
     let truth = Truth::new(&log.map(ping));
     let shown = |time| truth.judged_quantile(&host.scope(), &[[time; 2]], 5.0, 0.95);
-    assert_eq!(shown(21.0), Some([0.039; 2]));
+    assert_eq!(shown(21.3), Some([0.039; 2]));
     assert_eq!(shown(22.0), Some([0.030; 2]));
 }
