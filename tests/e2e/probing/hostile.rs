@@ -37,16 +37,20 @@ fn changes_nothing(hostile: Hostile, fate: &str) {
                 scrape.fate(fate) >= before.fate(fate) + 3
             });
         daemon.holds(HOST, State::Up, 3);
-        for other in ["late", "duplicate", "stale", "forged", "malformed"] {
+        // A right pong may be late on a busy machine, so that fate is checked when none is left.
+        for other in ["duplicate", "stale", "forged", "malformed"] {
             if other != fate {
                 assert_eq!(counted.fate(other), before.fate(other), "{other} in place of {fate}");
             }
         }
 
         host.now(hostile());
-        daemon.until_state(HOST, State::Dead);
+        let died = daemon.until_state(HOST, State::Dead);
         let dead = daemon.holds(HOST, State::Dead, 3);
         assert!(dead.fate(fate) > counted.fate(fate));
+        for other in ["ok", "late"] {
+            assert_eq!(dead.fate(other), died.fate(other), "{other} in place of {fate}");
+        }
         assert_eq!(dead.changes_to("up"), 1, "up again: {}", daemon.log());
     }
 }
