@@ -110,7 +110,9 @@ fn host_that_needs_a_rule_of_the_firewall_stays_up() {
     drop_raw_frames(&net);
     daemon.holds(HOSTS[0], State::Up, 12);
     daemon.logged_once("answered the pings from sockets between them");
-    let missed = daemon.scrape().sum("heartprobe_pings_missed_total", &[]);
+    // The last raw frames have yet to time out.
+    let switched = daemon.holds(HOSTS[0], State::Up, 4);
+    let missed = switched.sum("heartprobe_pings_missed_total", &[]);
     let scrape = daemon.holds(HOSTS[0], State::Up, 8);
     assert!(scrape.sum("heartprobe_pings_missed_total", &[]) < missed + 2);
     host.now(silent());
