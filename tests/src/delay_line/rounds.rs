@@ -45,7 +45,7 @@ impl Rounds {
         let offset = time.saturating_sub(self.began);
         if offset + HALF_INTERVAL < turn {
             self.count - 1
-        } else if offset > turn + HALF_INTERVAL {
+        } else if turn < HALF_INTERVAL && offset > turn + HALF_INTERVAL {
             self.count + 1
         } else {
             self.count
@@ -75,5 +75,7 @@ mod tests {
         // The monitor is 150 ms late.
         assert_eq!([add(2, 5_080), add(1, 5_080), add(9, 5_080)], [5, 5, 4]);
         assert_eq!([add(9, 5_930), add(1, 6_000), add(2, 6_040)], [5, 6, 6]);
+        // After a long pause, a round never goes back.
+        assert_eq!([add(9, 9_000), add(1, 9_000), add(9, 9_100)], [6, 7, 6]);
     }
 }
